@@ -3,6 +3,7 @@ package progress
 import (
 	"fmt"
 	"io"
+	"slices"
 	"strings"
 	"time"
 
@@ -17,7 +18,8 @@ type plain struct {
 	color  bool
 	lines  bool              // show the output of long commands
 	none   string            // the message for a run that changes nothing
-	waits  map[string]string // the last waiting message of each phase
+	waits  map[string]string // wordsOf the last waiting message of each phase
+	proof  string            // the last that was shown, unless something has changed since
 	crowds crowds
 	quiet  bool  // leave out what is expected
 	calm   *calm // set by begin, if quiet
@@ -36,6 +38,11 @@ func sent(t *phase.Transfer) string {
 		return ""
 	}
 	return fmt.Sprintf("  %s, %s", units.Bytes(t.Done), units.Rate(t.Rate))
+}
+
+// wordsOf is the same for messages that differ only in the order of a list, such as a certificate's names.
+func wordsOf(message string) string {
+	return strings.Join(slices.Sorted(strings.FieldsSeq(strings.ReplaceAll(message, ",", " "))), " ")
 }
 
 // waitNoticeDelay is how long a phase runs before its waiting is shown.
@@ -59,6 +66,9 @@ func (p *plain) print(line string) {
 
 // line formats an event, and what it completes; "" if nothing is shown.
 func (p *plain) line(e phase.Event) string {
+	if e.Kind == phase.Finished {
+		p.proof = ""
+	}
 	if p.lines {
 		return p.format(e)
 	}
@@ -97,8 +107,8 @@ func (p *plain) format(e phase.Event) string {
 	case phase.Waiting:
 		// Short waits are not worth a line.
 		short := e.Elapsed.Duration() <= waitNoticeDelay || p.quiet && e.Elapsed.Duration() < noticeableWait
-		if !short && p.waits[who] != e.Message {
-			p.waits[who] = e.Message
+		if words := wordsOf(e.Message); !short && p.waits[who] != words {
+			p.waits[who] = words
 			return row(yellow, "...", "waiting for "+format.FirstLine(e.Message))
 		}
 	case phase.Stopped:
@@ -116,6 +126,10 @@ func (p *plain) format(e phase.Event) string {
 			return "\n" + format.IndentBlock(e.Message)
 		}
 		if proof := p.calm.proof(e); proof != "" {
+			if proof == p.proof {
+				return ""
+			}
+			p.proof = proof
 			return row(dim, "quorum", proof)
 		}
 		return strings.TrimSuffix(format.IndentBlock(e.Message), "\n")

@@ -317,10 +317,10 @@ func Wait(ctx context.Context, c Check) error {
 	var last error
 	for {
 		err := c.Run(ctx)
-		if last != nil && ctx.Err() != nil && errors.Is(err, ctx.Err()) {
-			err = last // more useful than our own deadline error
-		}
 		var final *finalError
+		if err != nil && last != nil && ctx.Err() != nil && (errors.Is(err, ctx.Err()) || !errors.As(err, &final)) {
+			err = last // the deadline has cut this attempt short, whatever it says
+		}
 		if err == nil || errors.As(err, &final) {
 			return err
 		}
