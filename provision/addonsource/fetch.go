@@ -48,10 +48,14 @@ func (f *fetcher) locate(ctx context.Context, a inventory.Addon) (at place, err 
 		return at, err
 	}
 	if a.Repository != "" {
+		if content := f.asLastListed(ctx, a, transport); content != nil {
+			return place{content: content}, nil
+		}
 		listed, err := f.find(ctx, a, transport)
 		if err != nil {
 			return at, err
 		}
+		f.remember(a, listed)
 		address, sum = listed.URLs[0], cmp.Or(sum, bareSum(listed.Digest))
 	}
 	if ref, isOCI := strings.CutPrefix(address, "oci://"); isOCI {
@@ -64,6 +68,10 @@ func (f *fetcher) locate(ctx context.Context, a inventory.Addon) (at place, err 
 	limited := withinLimit{transport}
 	if sum != "" {
 		at.path, err = f.Downloads.File(ctx, download.File{URL: address, SHA256: sum, Transport: limited})
+		if a.SHA256 == "" && download.IsOutOfStep(err) && !download.IsNotFound(err) {
+			err = fmt.Errorf("the chart does not match the digest in the index of %s, which may be out of date: %w\n"+
+				"run: ask the repository's owner to rebuild the index; if you trust this archive, set the addon's sha256 to its sum", withoutSecrets(a.Repository), err)
+		}
 		return at, err
 	}
 	reply, err := f.Downloads.Get(ctx, download.Request{URL: address, Transport: limited})

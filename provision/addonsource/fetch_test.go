@@ -42,7 +42,7 @@ func chartServer(t *testing.T) (url, sum string, asked *atomic.Int32) {
 		case "/charts/index.yaml":
 			asked.Add(1)
 			body = fmt.Appendf(nil, `entries: {web: [{version: v2.0.0, urls: [../two.tgz]}, {version: 1.0.0, urls: [one.tgz], digest: %s},
- {version: 0.9.0, urls: [../two.tgz], digest: %s}, {version: 0.8.0, urls: ["oci://%s/charts/web:1.0.0_b"]}]}`, sum, strings.Repeat("1", 64), r.Host)
+ {version: 0.9.0, urls: [../two.tgz], digest: %s}, {version: 0.8.0, urls: ["oci://%s/charts/web:1.0.0_b"]}]}`, sum, strings.Repeat("a", 64), r.Host)
 		case "/charts/one.tgz", "/v2/charts/web/blobs/sha256:" + sum:
 			body = one
 		case "/two.tgz":
@@ -71,7 +71,7 @@ func TestChartsFromServers(t *testing.T) {
 		{inventory.Addon{Repository: repository, Chart: "web", Version: "1.0.0"}, "ConfigMap default/v1.0.0"},
 		{inventory.Addon{Repository: repository, Chart: "web", Version: "2.0.0"}, "ConfigMap default/v2.0.0"},
 		{inventory.Addon{Repository: repository, Chart: "web", Version: "0.8.0"}, "ConfigMap default/v1.0.0"},
-		{inventory.Addon{Repository: repository, Chart: "web", Version: "0.9.0"}, "sha256"},
+		{inventory.Addon{Repository: repository, Chart: "web", Version: "0.9.0"}, "does not match the digest in the index"},
 		{inventory.Addon{Repository: repository, Chart: "web", Version: "1.0.0", SHA256: wrong}, "sha256"},
 		{inventory.Addon{Repository: repository, Chart: "web", Version: "3.0.0"}, "has no version 3.0.0 of web; it lists v2.0.0 first"},
 		{inventory.Addon{Repository: repository, Chart: "other", Version: "1.0.0"}, "has no chart other"},
@@ -154,5 +154,40 @@ func TestHelmsRulesHold(t *testing.T) {
 		if got := fmt.Sprint(names(r.Objects), err); !strings.Contains(got, want) {
 			t.Errorf("got %s, want %s", got, want)
 		}
+	}
+}
+
+func TestALargeIndexIsReadOnlyWhenItsChartChanges(t *testing.T) {
+	var chart atomic.Value
+	var asked atomic.Int32
+	padding := strings.Repeat("#"+strings.Repeat(" ", 1<<20)+"\n", 33)
+	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		body := chart.Load().([]byte)
+		if r.URL.Path == "/index.yaml" {
+			asked.Add(1)
+			body = fmt.Appendf(nil, "%sentries: {web: [{version: 1.0.0, urls: [web.tgz], digest: %x}]}", padding, sha256.Sum256(body))
+		}
+		_, _ = w.Write(body)
+	}))
+	defer server.Close()
+	l, digests := loader(t), map[string]bool{}
+	l.Entries = t.TempDir()
+	for i, build := range []string{"a", "a", "b", "b"} {
+		data, _ := archive(t, "1.0.0+"+build)
+		chart.Store(data)
+		s, err := l.Load(t.Context(), inventory.Addon{Name: "a", Repository: server.URL, Chart: "web", Version: "1.0.0"})
+		if err != nil {
+			t.Fatal(err)
+		}
+		if digests[s.Digest] = true; len(digests) != i/2+1 || int(asked.Load()) != i/2+1 {
+			t.Errorf("load %d: %d charts, and %d requests for the index", i+1, len(digests), asked.Load())
+		}
+	}
+}
+
+func TestAChartMayHaveALargeFile(t *testing.T) {
+	chart := packed(t, chartOf("web", map[string]string{"files/large": strings.Repeat("x", 6<<20)}))
+	if _, err := loader(t).ReadArchive(inventory.Addon{Name: "a", Chart: "web"}, []byte(chart)); err != nil {
+		t.Error(err)
 	}
 }

@@ -79,6 +79,7 @@ type Loader struct {
 	Path       func(string) string // resolves the inventory's paths
 	Downloads  *download.Client
 	Bundle     *bundle.Bundle // optional; what it has is not downloaded
+	Entries    string         // optional: a directory that keeps what repositories' indexes say of the charts
 	// Deprecated: no temporary file is written.
 	Scratch string
 }

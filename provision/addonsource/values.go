@@ -142,8 +142,18 @@ func (l Loader) Validate(c *inventory.Cluster, field string, a inventory.Addon) 
 		return nil, err
 	}
 	issues = append(s.doubts, warningsIn(a.ValuesFile, s.valuesFile.doubts())...)
-	if a.IsURL() || a.Chart == "" || a.SkipSchema {
+	if a.IsURL() {
 		return issues, nil
+	}
+	rejected, err := s.SchemaIssues(c, field)
+	return append(issues, rejected...), err
+}
+
+// SchemaIssues returns the values that a chart's schema rejects, each with its line. field is that of the addon.
+func (s *Source) SchemaIssues(c *inventory.Cluster, field string) (issues []inventory.Issue, err error) {
+	a := s.Addon
+	if a.Chart == "" || a.SkipSchema {
+		return nil, nil
 	}
 	violations, err := s.chart().Violations()
 	for _, v := range violations {

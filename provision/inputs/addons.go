@@ -41,14 +41,27 @@ func loadAddons(ctx context.Context, s *session.Session, loader addonsource.Load
 	if loader.Downloads, err = addonDownloads(); err != nil {
 		return nil, err
 	}
+	if cache, err := upstream.CacheDir(); err == nil {
+		loader.Entries = filepath.Join(cache, "index-entries")
+	}
 	if all, err = loader.LoadAll(ctx, s.Cluster.Spec.Addons); err == nil {
-		return all, nil
+		return all, checkSchemas(s.Cluster, all)
 	}
 	if ctx.Err() != nil {
 		return nil, err
 	}
 	absent, wrong := CheckAddons(s) // it knows the lines of the inventory
 	return nil, cmp.Or(inventory.Join(append(absent, wrong...)...), err)
+}
+
+// checkSchemas leaves to the rendering what it cannot decide.
+func checkSchemas(c *inventory.Cluster, addons []*addonsource.Source) error {
+	var wrong []inventory.Issue
+	for i, a := range addons {
+		issues, _ := a.SchemaIssues(c, fmt.Sprintf("spec.addons[%d]", i))
+		wrong = append(wrong, slices.DeleteFunc(issues, func(issue inventory.Issue) bool { return issue.Warning })...)
+	}
+	return inventory.Join(wrong...)
 }
 
 func addonDownloads() (*download.Client, error) {
