@@ -54,6 +54,9 @@ another host. Right after the failure it creates a pod and deletes a Deployment'
 pod. These pods run the bundle's probe image. All drill objects are in the namespace
 ha-install-drill and are removed afterwards.
 
+--url also fetches a page of your application five times a second, each time over a
+new connection. A request fails with a status of 400 or more, or after 3 s.
+
 The exit code is 14 if a scenario fails.
 
 -o json prints one object with schema 1. The schema number rises only if a field
@@ -68,7 +71,7 @@ Duration fields end in "Seconds" and count from the failure unless noted.
               until the cluster was healthy; takeovers (what, from, to,
               afterSeconds); clients: requests, failures, gaps, lost writes, and
               a timeline in steps of 0.25 s; workload: requests to a pod, and
-              pod start times
+              pod start times; urls: requests, failed and gapSeconds
   error       why the drill ended early
 `
 
@@ -82,6 +85,7 @@ type drillFlags struct {
 	report    string // path of the HTML report; "" for none
 	off, on   string
 	limits    drill.Thresholds
+	urls      urlFlags
 	verbose   bool
 	debug     bool
 }
@@ -96,7 +100,8 @@ func newDrill() *cobra.Command {
 		Short: "Inject failures into a running cluster and measure what clients see",
 		Long:  drillHelp + "\n" + cli.InterruptHelp,
 		Example: `  ha-install drill inventory.yaml
-  ha-install drill --scenario master,balancer --max-write-gap 3s --confirm prod inventory.yaml`,
+  ha-install drill --scenario master,balancer --max-write-gap 3s --confirm prod inventory.yaml
+  ha-install drill --scenario master --url https://shop.example.com/health inventory.yaml`,
 	})
 	flags.add(c)
 	c.RunE = flags.run
@@ -122,6 +127,7 @@ func (f *drillFlags) add(c *cobra.Command) {
 	seconds(&f.limits.Pod, "max-pod", "the longest time until a new or replacement pod runs")
 	seconds(&f.limits.Recovery, "max-recovery", "the longest time from the repair until the cluster is healthy")
 	flags.IntVar(&f.limits.FailedWrites, "max-failed-writes", f.limits.FailedWrites, "the most failed writes per client; -1 for no limit")
+	f.urls.add(c)
 	flags.BoolVarP(&f.verbose, "verbose", "v", false, "show more detail")
 	flags.BoolVar(&f.debug, "debug", false, "log every remote command to standard error, with duration and byte counts but no data")
 }
@@ -141,6 +147,9 @@ func (f *drillFlags) run(c *cobra.Command, args []string) error {
 		return &exitcode.UsageError{Err: fmt.Errorf("--rate is %d; choose %d to %d writes a second", f.rate, minDrillRate, maxDrillRate)}
 	}
 	options := drill.Options{Scenarios: scenarios, Thresholds: f.limits, Rate: f.rate}
+	if err := f.urls.into(&options); err != nil {
+		return &exitcode.UsageError{Err: err}
+	}
 	if (f.off == "") != (f.on == "") {
 		return &exitcode.UsageError{Err: errors.New("--power-off-hook and --power-on-hook must be used together")}
 	}

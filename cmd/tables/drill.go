@@ -114,9 +114,16 @@ func lookupsCell(nodes []drill.Lookups) string {
 	return fmt.Sprintf("%d of %d", failed, total)
 }
 
-// drillNotes are sentences about each node's lookups, and about late answers.
+// drillNotes are sentences about the user's URLs, each node's lookups, and late answers.
 func drillNotes(s drill.Result) []string {
 	var lines []string
+	for _, f := range s.URLs {
+		line := fmt.Sprintf("%s: the longest gap was %s (API: %s); %d of %d requests failed", f.URL, drillTime(f.Gap), drillTime(s.WriteGap()), f.Failed, f.Requests)
+		if f.Failed > 0 {
+			line += "; the last one: " + f.LastFailure
+		}
+		lines = append(lines, line)
+	}
 	for _, l := range s.Lookups {
 		lines = append(lines, fmt.Sprintf("DNS on %s (%s): %d of %d lookups failed, the slowest took %s", l.Node, l.From, l.Failed, l.Total, drillTime(l.Slowest)))
 	}

@@ -16,6 +16,8 @@ type Thresholds struct {
 	Recovery     units.Seconds `json:"recoverySeconds"`  // from the repair until the cluster is healthy
 	Pod          units.Seconds `json:"podSeconds"`       // until a new or replacement pod runs
 	WorkloadLoss int           `json:"workloadFailures"` // requests to a running pod that may fail
+	// URLGap is the longest time without a good answer from one of Options.URLs; 0 means unlimited.
+	URLGap units.Seconds `json:"urlGapSeconds,omitempty"`
 }
 
 // Defaults returns limits that three masters behind managed balancers meet.
@@ -58,6 +60,11 @@ func (t Thresholds) Judge(r Result) Result {
 			bad("no lookup was counted on %s", l.Node)
 		case l.Failed > 0:
 			bad("%d of %d lookups on %s failed; the last one: %s", l.Failed, l.Total, l.Node, l.LastFailure)
+		}
+	}
+	for _, f := range r.URLs {
+		if allowed := t.URLGap + timing.HandshakeTrips*r.Link; t.URLGap > 0 && f.Gap > allowed {
+			bad("no answer from %s for %s, %s are allowed", f.URL, tenths(f.Gap), tenths(allowed))
 		}
 	}
 	r.Verdict = Pass

@@ -59,6 +59,10 @@ func (d *drillRun) runScenario(ctx context.Context, sc Scenario) error {
 	phase.Say(ctx, fmt.Sprintf("%s: %s; %s; clients reach the endpoint from %s", target.Host, sc.Fails, target.Why, via))
 	ctx, stop := context.WithCancel(ctx)
 	defer stop()
+	urls, err := d.watchURLs(ctx)
+	if err != nil {
+		return fmt.Errorf("before injecting the failure: %w", err)
+	}
 	names, err := d.startLookups(ctx, hit)
 	if err != nil {
 		return fmt.Errorf("before injecting the failure: %w", err)
@@ -75,7 +79,7 @@ func (d *drillRun) runScenario(ctx context.Context, sc Scenario) error {
 	if err := c.await(ctx); err != nil {
 		return fmt.Errorf("before injecting the failure: %w", err)
 	}
-	return d.measure(ctx, observedFault{sc, hit, target, facts.Leaders, c, load, names}, r)
+	return d.measure(ctx, observedFault{sc, hit, target, facts.Leaders, c, load, names, urls}, r)
 }
 
 // observedFault is one injected failure and its observers.
@@ -87,6 +91,7 @@ type observedFault struct {
 	clients  clients
 	load     *workload // nil when no pods are watched
 	lookups  lookups
+	urls     []*URLWatch
 }
 
 // measure injects the failure, repairs it, and records what the observers saw.
@@ -109,6 +114,9 @@ func (d *drillRun) measure(ctx context.Context, s observedFault, r Result) error
 	defer cancel()
 	err = phase.Wait(waiting, d.clusterHealthy())
 	r.Recovered = units.Seconds(time.Since(repairs))
+	for _, w := range s.urls {
+		r.URLs = append(r.URLs, w.End())
+	}
 	reports, reading := s.clients.reports(ctx)
 	for _, report := range reports {
 		r.Clients = append(r.Clients, clientResult(report, failed))
@@ -223,8 +231,8 @@ func (d *drillRun) powerOff(ctx context.Context, victim inventory.Host) (func(co
 	return on, nil
 }
 
-// watch waits, up to failoverTimeout, until the victim's leader roles have failed over and pods
-// run again. It fails only if ctx ends.
+// watch waits, up to failoverTimeout, until the victim's leader roles have failed over, pods
+// run again and the user's URLs answer. It fails only if ctx ends.
 func (d *drillRun) watch(ctx context.Context, s observedFault, failed time.Time) ([]Takeover, error) {
 	watching, enough := timing.WithTimeout(ctx, failoverTimeout, timing.SurveyTrips)
 	defer enough()
@@ -248,5 +256,8 @@ func (d *drillRun) watch(ctx context.Context, s observedFault, failed time.Time)
 		}
 	})
 	all.Wait()
+	for _, w := range s.urls {
+		w.awaitAnswer(watching)
+	}
 	return seen, ctx.Err()
 }

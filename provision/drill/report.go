@@ -56,6 +56,7 @@ type Result struct {
 	Clients   []Client      `json:"clients,omitempty"`
 	Workload  *Workload     `json:"workload,omitempty"`
 	Lookups   []Lookups     `json:"lookups,omitempty"` // on each node but the failed one
+	URLs      []Fetches     `json:"urls,omitempty"`
 	// Link is the round trip to the hosts, if the operator is far away. The times include it, so
 	// the thresholds grow with it.
 	Link units.Seconds `json:"linkRoundTripSeconds,omitempty"`

@@ -23,6 +23,7 @@ type Options struct {
 	// them, a power loss is simulated by stopping services and cutting the network.
 	PowerOff, PowerOn func(ctx context.Context, host string) error
 	Rate              int // writes per second per client; 0 uses probe.Config's default
+	URLs              []URL
 }
 
 // drillRecoveryTimeout limits the recovery after a failure. It is long because a kubelet that lost
