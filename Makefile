@@ -39,21 +39,23 @@ go: # Install Go if it is missing
 	@./test/go.sh "$(HA_INSTALL_CACHE)"
 
 build: go ## Build bin/ha-install
-	$(LESS_GC) go build -ldflags '$(LDFLAGS)' -o bin/ha-install ./cmd/ha-install
+	$(LESS_GC) ./test/heartbeat.sh "compiling the program" go build -ldflags '$(LDFLAGS)' -o bin/ha-install ./cmd/ha-install
 
-.PHONY: smoke cross release test-release
+.PHONY: smoke cross release sign test-release upstream
 smoke: build ## Run the program on this machine, without any host
 	bin/ha-install version
 	bin/ha-install init --shape three | bin/ha-install validate -
 
-# A build for another platform shares nothing with ours, and takes minutes even unoptimized.
-# So one build covers the other system and the other processor.
-cross: go ## Build the program for darwin/arm64, and type-check it for the other platforms of a release
-	$(LESS_GC) go run -ldflags=-s ./test/typecheck ./cmd/ha-install linux/amd64 linux/arm64 darwin/amd64
-	$(LESS_GC) GOOS=darwin GOARCH=arm64 go build -gcflags='all=-N -l -dwarf=false' -ldflags=-s -o /dev/null ./cmd/ha-install
+# A build for another platform shares nothing with ours, and takes minutes. test-release links them all.
+cross: go ## Type-check the program for every platform of a release
+	$(LESS_GC) go run -ldflags=-s ./test/typecheck ./cmd/ha-install linux/amd64 linux/arm64 darwin/amd64 darwin/arm64
 
 release: go ## Archives, packages, SBOMs and sums in bin/release; PLATFORMS="linux/amd64 darwin/arm64"
 	go run -ldflags=-s ./test/release $(PLATFORMS)
+
+COSIGN ?= go run github.com/sigstore/cosign/v3/cmd/cosign@v3.1.1
+sign: go ## Sign the sums in bin/release, by default without a key; SIGN_FLAGS go to cosign
+	$(COSIGN) sign-blob --yes $(SIGN_FLAGS) --bundle bin/release/SHA256SUMS.sigstore.json bin/release/SHA256SUMS
 
 test-release: go ## Release the last commit twice, compare, install and run it; needs root; takes PLATFORMS
 	@./test/deps.sh release
@@ -136,7 +138,7 @@ e2e: build browser lab-up tenants ## The quick suite on real hosts, and the repo
 	@./test/suite.sh -timeout 70m ./test/e2e ./test/lab ./test/fault ./test/browser ./provision/boot ./templates/settings
 
 # See test/e2e/suites_test.go. Each suite starts from any state of the lab, and may take an hour.
-SUITES := core network restarts sequences walks keys years failures recovery members installs hosts adopt layouts routed routed-tenants routed-dual-stack routed-ipv6 endpoint dual-stack ipv6-only add-ipv6 cilium to-cilium upgrades versions upgrade-faults upgrade-kills lived-in causes tenants manual far far-verbs transfers machines kernel arm64 conformance settings
+SUITES := core network restarts sequences walks keys years failures recovery members installs hosts adopt layouts routed routed-tenants routed-dual-stack routed-ipv6 endpoint dual-stack ipv6-only add-ipv6 cilium to-cilium upgrades versions upgrade-faults upgrade-kills lived-in causes tenants application shapes manual far far-verbs transfers machines kernel arm64 conformance settings
 SOFTWARE_members := -distribution bookworm -distribution noble -distribution trixie
 SOFTWARE_hosts := -tested 3
 SOFTWARE_adopt := -tested 3
@@ -152,6 +154,8 @@ SOFTWARE_routed-dual-stack := -tested 2
 SOFTWARE_cilium := -tested 2 -cilium
 SOFTWARE_to-cilium := -cilium
 SOFTWARE_tenants := -tested 2
+SOFTWARE_application := -tested 2 -application
+SOFTWARE_shapes := -tested 2 -application
 SOFTWARE_years := -tested 3
 SOFTWARE_far-verbs := -tested 2
 SOFTWARE_transfers := -tested 2
@@ -189,9 +193,12 @@ demo: deps build ## Bare hosts to a verified cluster, and a look around
 		HA_INSTALL_LAB_SOFTWARE=upstream $(LAB) up && ./test/demo.sh; \
 	else \
 		echo "upstream cannot be reached: compiling its software into a local mirror"; \
-		$(LAB) up & go run ./test/software true; compiled=$$?; \
+		$(LAB) up & ./test/heartbeat.sh "compiling the mirror" go run ./test/software true; compiled=$$?; \
 		wait $$! && [ $$compiled = 0 ] && go run ./test/software ./test/demo.sh; \
 	fi
+
+upstream: deps build ## An install, a drill, an upgrade and a restore, with upstream's own software; needs internet
+	./test/upstream.sh
 
 bench: build lab-up ## Side by side with kubeadm by hand, in one run
 	go run ./test/software -tested 3

@@ -1,0 +1,24 @@
+name: release
+on:
+  push:
+    tags: ["v[0-9]*"]
+permissions:
+  contents: read
+jobs:
+  release:
+    runs-on: ubuntu-24.04
+    timeout-minutes: 90
+    permissions:
+      contents: write # for the release
+      id-token: write # for a signature without a key
+    steps:
+      - uses: actions/checkout@11bd71901bbe5b1630ceea73d27597364c9af683 # v4.2.2
+        with:
+          persist-credentials: false
+          fetch-depth: 0 # the version comes from the tag
+      - run: make release
+      - run: test/release/formula.sh "$GITHUB_SERVER_URL/$GITHUB_REPOSITORY" "$GITHUB_REF_NAME" <bin/release/SHA256SUMS >bin/release/ha-install.rb
+      - run: make sign
+      - run: gh release create "$GITHUB_REF_NAME" --draft --verify-tag --generate-notes bin/release/*
+        env:
+          GH_TOKEN: ${{ github.token }}
