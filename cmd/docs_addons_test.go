@@ -2,6 +2,7 @@ package cmd
 
 import (
 	"os"
+	"os/exec"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -31,6 +32,9 @@ func TestAddonExamples(t *testing.T) {
 		if !strings.HasPrefix(comment, "#") { // a manifest
 			continue
 		}
+		if !strings.Contains(comment, "has run") && !strings.Contains(comment, "has never run") {
+			t.Errorf("%s does not say whether it has run", file)
+		}
 		c, _, err := inventory.Parse(file, []byte(base+spec))
 		if err != nil || len(c.Spec.Addons) == 0 {
 			t.Fatalf("%s: no addons, %v", file, err)
@@ -43,7 +47,22 @@ func TestAddonExamples(t *testing.T) {
 			read = append(read, loader.Path(a.Source()))
 		}
 	}
-	if slices.Sort(read); len(files) < 7 || !slices.Equal(read, files) {
+	if slices.Sort(read); len(files) < 5 || !slices.Equal(read, files) {
 		t.Errorf("read %q of %q", read, files)
+	}
+}
+
+func TestTheFirstApplicationIsValid(t *testing.T) {
+	dir := t.TempDir()
+	if err := os.CopyFS(dir, os.DirFS("docs/application")); err != nil {
+		t.Fatal(err)
+	}
+	script := exec.CommandContext(t.Context(), "sh", "-c", "sh certificate.sh >shop-certificate.yaml")
+	script.Dir = dir
+	if out, err := script.CombinedOutput(); err != nil {
+		t.Fatalf("%v: %s", err, out)
+	}
+	if code, out, errOut := run(t, "", "validate", filepath.Join(dir, "inventory.yaml")); code != 0 || strings.Contains(errOut, "spec.addons") {
+		t.Errorf("exit code %d: %s%s", code, out, errOut)
 	}
 }

@@ -40,11 +40,19 @@ func suites() map[string][]part {
 			{"a stray manifest", strayManifest},
 			{"a changed flag", changedFlag},
 			{"a rejected setting", rejectedSetting},
+			{"a worker rejects a flag", workerRejectsAFlag},
+			{"a Job finishes before its drain", jobFinishesBeforeItsDrain},
+			{"a renewal by hand", renewalByHand},
 			{"a missing host path", missingHostPath},
 			{"deleted Nodes", deletedNodes},
 			{"restore looks at Nodes", restoreLooksAtNodes},
 			{"a worker that a rotation left behind", workerLeftBehind},
 			{"a stopped kubelet", stoppedKubelet}, // last: it leaves a changed setting
+		},
+		"application": {{"the first application", firstApplication}},
+		"shapes": {
+			{"one machine", oneMachine},
+			{"masters with workers", mastersWithWorkers},
 		},
 		"causes": {fresh, {"causes", causes}},
 		"manual": {

@@ -47,6 +47,13 @@ const (
 	TenantDatabase = "database.yaml"
 )
 
+// ApplicationDir, in the cache, holds what the manual's first application downloads: each manifest under
+// the last element of its URL, and the images in mirror.
+const ApplicationDir = "application"
+
+// NamedPackage is in the lab's mirror, for inventories that ask for it. It depends on two others.
+const NamedPackage = "jq"
+
 // ARM64Dir, in the cache, holds in mirror a copy of the lab's mirror that also serves an arm64 worker.
 const ARM64Dir = "arm64"
 

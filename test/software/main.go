@@ -9,6 +9,7 @@
 //	go run ./test/software -conformance    Kubernetes' test suite and its images; no bundle
 //	go run ./test/software -tenants        a PostgreSQL operator, its database and its storage; no bundle
 //	go run ./test/software -cilium         also Cilium's images and chart
+//	go run ./test/software -application    also what the manual's first application downloads; needs micromamba
 //	go run ./test/software COMMAND...      serve the mirror while a command runs; no bundle
 //
 // Everything is kept in ${HA_INSTALL_CACHE:-~/.cache/ha-install}; a second run takes seconds.
@@ -39,6 +40,7 @@ func main() {
 	tenants := flag.Bool("tenants", false, "build only the manifests and images of the lab's tenants")
 	arm64 := flag.Bool("arm64", false, "also cross-compile what an arm64 worker runs of the lab's release, into a copy of the mirror")
 	withCilium := flag.Bool("cilium", false, "also put Cilium into the mirror")
+	application := flag.Bool("application", false, "also build the manifests and images of the manual's first application")
 	flag.Parse()
 	for i := range min(*tested, len(inventory.TestedVersions)) {
 		versions = append(versions, inventory.TestedVersions[len(inventory.TestedVersions)-1-i])
@@ -56,6 +58,9 @@ func main() {
 		err = w.run(ctx, versions, distributions, flag.Args())
 		if err == nil && *withCilium {
 			err = w.publishCilium(ctx)
+		}
+		if err == nil && *application {
+			err = w.publishApplication(ctx, filepath.Join(w.cache, lab.ApplicationDir))
 		}
 		if err == nil && *arm64 {
 			err = w.publishForARM64(ctx, lab.DefaultVersion, distributions)

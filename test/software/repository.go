@@ -10,6 +10,7 @@ import (
 
 	"github.com/ha-install/ha-install/provision/distribution"
 	"github.com/ha-install/ha-install/test/distro"
+	"github.com/ha-install/ha-install/test/lab"
 	"github.com/ha-install/ha-install/test/mirror"
 )
 
@@ -49,7 +50,7 @@ func (w *workshop) publishArchive(ctx context.Context, a *apt) (d *distribution.
 	if d, err = distribution.Parse(name); err != nil {
 		return d, err
 	}
-	missing, err := a.packages(ctx, true, slices.Concat(d.Family.NodePackages, d.Family.BalancerPackages))
+	missing, err := a.packages(ctx, true, slices.Concat(d.Family.NodePackages, d.Family.BalancerPackages, []string{lab.NamedPackage}))
 	if err != nil {
 		return d, err
 	}

@@ -49,6 +49,11 @@ func (w *workshop) publishTenants(ctx context.Context, dir string) error {
 	if l.err != nil {
 		return l.err
 	}
+	return w.publishAddons(dir, images, manifests)
+}
+
+// publishAddons writes manifests into dir, and images into its mirror.
+func (w *workshop) publishAddons(dir string, images []mirror.Image, manifests map[string][]byte) error {
 	if err := w.publishImages(dir, images); err != nil {
 		return err
 	}

@@ -2,6 +2,7 @@
 # Copy calico-settings.yaml beside the inventory.
 # ha-install opens no port for Calico, and preflight says so. The hosts' firewalls must pass UDP 4789 (VXLAN), and forward the pods' range:
 # between hosts of one subnet, Calico sends the pods' packets without a tunnel.
+# This example was only rendered, and has never run.
 spec:
   network:
     cni: {plugin: none}

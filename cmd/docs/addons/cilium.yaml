@@ -1,5 +1,6 @@
 # For a Cilium that plugin: cilium cannot give you, such as another minor. This example has not run.
 # The hosts' firewalls must pass UDP 8472 and TCP 4240.
+# This example was only rendered, and has never run.
 spec:
   network:
     cni: {plugin: none}

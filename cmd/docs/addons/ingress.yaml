@@ -1,4 +1,5 @@
 # Traefik on every worker, behind the cluster's balancers and virtual IP.
+# This example was only rendered, and has never run.
 spec:
   loadBalancer:
     frontends:

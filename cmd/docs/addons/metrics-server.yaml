@@ -1,4 +1,5 @@
 # For kubectl top and autoscaling. It verifies the kubelets with the cluster's CA.
+# metrics-server has run in containers, compiled from its source.
 spec:
   addons:
     - name: metrics-server
