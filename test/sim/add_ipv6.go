@@ -48,7 +48,7 @@ func (h *Host) keepsFlannel() bool {
 
 func (w *World) inspectAllocators(act string) {
 	for _, h := range w.sorted() {
-		if pods := h.flagOf("kube-controller-manager", "--cluster-cidr="); pods != "" && !strings.Contains(pods, ",") {
+		if pods := h.flagOf("kube-controller-manager", "--cluster-cidr="); pods != "" && !strings.Contains(pods, ",") && h.listed() != nil {
 			w.accuse("%s: a Node has two subnets, which ends the controller-manager of %s", act, h.name)
 		}
 	}

@@ -166,6 +166,11 @@ func (o *Operator) Run(line string, file *inventory.Cluster, kill Kill) error {
 			o.wrong("acknowledged writes are lost: it took the %s of %s, and %q had them", now.Way, now.Manifest.From, recent)
 		}
 	}
+	if c.verb == "reset" && err == nil { // the simulator has one etcd, which lasts while any disk has its data
+		for _, name := range o.offAmong(inventory.NotIn(file, o.all.ControlPlanes())) {
+			w.WipeData(name)
+		}
+	}
 	o.check()
 	return err
 }
