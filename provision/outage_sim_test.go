@@ -133,3 +133,18 @@ func TestAnOnlyMasterStoppedAnywhere(t *testing.T) {
 		f.InjectFaults(t, func(trace []sim.Call) []sim.Cut { return scenario.FaultsOf(trace)[sim.KillsStep] })
 	}
 }
+
+func TestAnOnlyMasterPassesTwoMinorsAndTheEtcdStep(t *testing.T) {
+	t.Parallel()
+	c, dir := oneMachine(), scenario.BaseDirs(t)[0]
+	start, newest := startFor(t, "upgrade", c), scenario.WithEtcd37(t, c, dir, "3.6.18-0")
+	fakeclock.Run(t, func(t *testing.T) {
+		w := start.SlowWorld(t, newest)
+		verb := upgrade.Workflow(upgrade.Options{Backup: scenario.BackupsIn(w), Via: []string{filepath.Join(dir, "bundle.tar")}})
+		w.MayLoseQuorum, verb.Outage = true, &session.Outage{}
+		err := runIn(t.Context(), w, newest, dir, verb, nil)
+		if api, _ := w.Host("cp-1").Runs(); err != nil || api != newest.Spec.Kubernetes.Version || len(w.Violations()) > 0 {
+			t.Errorf("it runs %s: %v, %q", api, err, w.Violations())
+		}
+	})
+}

@@ -60,7 +60,7 @@ func (u *clusterUpgrade) planEtcd(ctx context.Context, leader string) error {
 	for _, ih := range u.etcdStep.masters {
 		members[ih.Name] = tagOf(u.etcdStep.image)
 		// The step moves leadership to the master before the leader, which is then upgraded last.
-		if last := len(u.order) - 1; ih.Name == leader && u.order[last].Name == leader {
+		if last := len(u.order) - 1; last > 0 && ih.Name == leader && u.order[last].Name == leader {
 			u.order[last-1], u.order[last] = u.order[last], u.order[last-1]
 		}
 	}
