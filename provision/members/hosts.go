@@ -2,10 +2,14 @@ package members
 
 import (
 	"slices"
+	"strings"
 
 	"github.com/ha-install/ha-install/inventory"
+	"github.com/ha-install/ha-install/provision/controlplane"
 	"github.com/ha-install/ha-install/provision/failure"
+	"github.com/ha-install/ha-install/provision/gate"
 	"github.com/ha-install/ha-install/provision/node"
+	"github.com/ha-install/ha-install/provision/phase"
 )
 
 // remainingHosts returns the cluster without the leaving hosts. Hosts of the inventory
@@ -38,4 +42,22 @@ func FindRemovable(c *inventory.Cluster, name string) (inventory.Host, error) {
 			Run: "add other masters first. Only to take the whole cluster down: ha-install reset INVENTORY"}
 	}
 	return ih, nil
+}
+
+// verifyRemaining does not wait for a host whose join was interrupted. Only apply finishes that, and
+// apply needs the dead hosts removed first.
+func verifyRemaining(k *node.Kit) phase.Phase {
+	p := controlplane.Verify(k)
+	joined, joining := k.SplitByInService(k.Cluster.Nodes())
+	if len(joining) == 0 {
+		return p
+	}
+	masters, _ := k.SplitByInService(k.Cluster.ControlPlanes())
+	p.Gate = []phase.Check{gate.QuorumWhileJoining(k.Session, "verify", masters...)}
+	for _, ih := range joined {
+		p.Gate = append(p.Gate, gate.NodeReady(k.Session, ih), gate.EndpointReachableFrom(k.Session, ih))
+	}
+	text := "not joined yet: " + strings.Join(inventory.HostNames(joining), ", ") + "; run ha-install apply INVENTORY"
+	p.Gate = append(p.Gate, phase.Announce("joining", text, nil).Gate...)
+	return p
 }

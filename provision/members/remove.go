@@ -11,7 +11,6 @@ import (
 
 	"github.com/ha-install/ha-install/inventory"
 	"github.com/ha-install/ha-install/provision/balancer"
-	"github.com/ha-install/ha-install/provision/controlplane"
 	"github.com/ha-install/ha-install/provision/cordon"
 	"github.com/ha-install/ha-install/provision/etcd"
 	"github.com/ha-install/ha-install/provision/failure"
@@ -113,7 +112,7 @@ func (r *removal) stages() []phase.Stage {
 			phase.One(r.clean()),
 			phase.One(r.deleteNode()),
 			phase.One(r.markRemoved()),
-			phase.One(controlplane.Verify(r.remaining)),
+			phase.One(verifyRemaining(r.remaining)),
 		}
 	}
 	stages := []phase.Stage{
@@ -133,6 +132,6 @@ func (r *removal) stages() []phase.Stage {
 		phase.One(r.deleteNode()),
 		phase.One(pruneCertSANs(r.remaining, r.current.Cluster)),
 		phase.One(r.markRemoved()),
-		phase.One(controlplane.Verify(r.remaining)),
+		phase.One(verifyRemaining(r.remaining)),
 	)
 }

@@ -7,7 +7,6 @@ import (
 
 	"github.com/ha-install/ha-install/inventory"
 	"github.com/ha-install/ha-install/provision/balancer"
-	"github.com/ha-install/ha-install/provision/controlplane"
 	"github.com/ha-install/ha-install/provision/etcd"
 	"github.com/ha-install/ha-install/provision/gate"
 	"github.com/ha-install/ha-install/provision/node"
@@ -70,6 +69,6 @@ func (r *replacement) reconfigureRemaining() []phase.Stage {
 		balancer.Update(r.remaining, balancer.NewcomersLast(r.remaining.Cluster.Balancers(), r.target.Facts)),
 		phase.One(pruneCertSANs(r.remaining, &before)),
 		phase.One(r.recordEnd()),
-		phase.One(controlplane.Verify(r.remaining)),
+		phase.One(verifyRemaining(r.remaining)),
 	}
 }
