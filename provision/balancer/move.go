@@ -58,6 +58,7 @@ func addVRRPPeers(k *node.Kit, ih inventory.Host) phase.Phase {
 		f, err := templates.KeepalivedFile(k.Cluster, ih, b)
 		return h, hostfiles.FromTemplates([]templates.File{f}), err
 	}
+	held, changed := OneVIPHolder(k), false
 	return phase.Phase{
 		Name: "introduce", Host: ih.Name,
 		Done: func(ctx context.Context) (bool, error) {
@@ -85,9 +86,16 @@ func addVRRPPeers(k *node.Kit, ih inventory.Host) phase.Phase {
 			if err := hostfiles.Put(ctx, h, files); err != nil {
 				return err
 			}
+			changed = true
 			return hostfiles.Activate(ctx, h, "introduce", []string{"systemctl", "reload-or-restart", "keepalived.service"})
 		},
-		Gate: []phase.Check{OneVIPHolder(k)},
+		Gate: []phase.Check{{Name: held.Name, Run: func(ctx context.Context) error {
+			// It may be a standby that an interrupted run has stopped. If the holder has died since, only the heirs bring the VIP back.
+			if up, err := system.UnitActive(ctx, k.On(ih.Name), "keepalived"); !up && !changed {
+				return err
+			}
+			return held.Run(ctx)
+		}}},
 		Explain: func(ctx context.Context) ([]phase.Change, error) {
 			h, files, err := wanted(ctx)
 			if err != nil {
