@@ -14,7 +14,7 @@ import (
 
 // TooFewMasters refuses work that restarts the masters of a cluster with fewer than three. work is a
 // noun, such as "an upgrade".
-func TooFewMasters(work string, masters int) error {
+func TooFewMasters(work string, masters int) *failure.ConflictError {
 	run := "add masters to the inventory and run ha-install apply INVENTORY first"
 	if masters == 1 {
 		run = "the same command with --accept-outage, which backs up and then stops the API for the restart; or " + run

@@ -8,9 +8,11 @@ import (
 	"github.com/ha-install/ha-install/inventory"
 	"github.com/ha-install/ha-install/provision/balancer"
 	"github.com/ha-install/ha-install/provision/controlplane"
+	"github.com/ha-install/ha-install/provision/etcd"
 	"github.com/ha-install/ha-install/provision/internal/gatekeeper"
 	"github.com/ha-install/ha-install/provision/phase"
 	"github.com/ha-install/ha-install/provision/podnetwork"
+	"github.com/ha-install/ha-install/provision/quorum"
 	"github.com/ha-install/ha-install/templates/timing"
 )
 
@@ -31,7 +33,9 @@ func (r *rollingReboot) requireOutageAccepted(ctx context.Context) error {
 	if due, err := r.stopDue(ctx, masters[0]); !due || err != nil {
 		return err
 	}
-	return controlplane.TooFewMasters("a reboot", 1)
+	// Scripts know this refusal as the quorum gate's.
+	few := controlplane.TooFewMasters("a reboot", 1)
+	return &quorum.Error{What: verb, Reason: few.What, Run: few.Run, Verdict: r.Etcd.Probe(ctx, etcd.Options{ReadOnly: true})}
 }
 
 // hostTurn is what updates and reboots have in common: any daemon may stop, within the window.
