@@ -1,6 +1,7 @@
 package renew
 
 import (
+	"cmp"
 	"context"
 
 	"github.com/ha-install/ha-install/inventory"
@@ -9,7 +10,9 @@ import (
 	"github.com/ha-install/ha-install/provision/failure"
 	"github.com/ha-install/ha-install/provision/gate"
 	"github.com/ha-install/ha-install/provision/host"
+	"github.com/ha-install/ha-install/provision/internal/gatekeeper"
 	"github.com/ha-install/ha-install/provision/liveness"
+	"github.com/ha-install/ha-install/provision/node"
 	"github.com/ha-install/ha-install/provision/session"
 	"github.com/ha-install/ha-install/provision/status"
 )
@@ -46,6 +49,9 @@ func (r *renewal) begin(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+	if err := r.requireCASet(ctx); err != nil {
+		return err
+	}
 	workers := r.hostsWhere(r.Cluster.Workers(), func(n hostRenewal) bool { return n.kubelet })
 	if err := r.RequireTunnels(ctx, append(workers, r.Cluster.ControlPlanes()...)); err != nil {
 		return err
@@ -55,4 +61,18 @@ func (r *renewal) begin(ctx context.Context) error {
 		return controlplane.Standing{Down: !r.hosts[ih.Name].serves, Leads: controlplane.Leads(v, ih)}
 	})
 	return r.decideFilesOnly(v)
+}
+
+// requireCASet refuses if a reset has moved the CA set aside on all masters. Their certificates
+// then look damaged, and nothing is left to sign new ones.
+func (r *renewal) requireCASet(ctx context.Context) error {
+	for _, f := range r.Admission().Findings {
+		if f.State != gatekeeper.Reset {
+			continue
+		}
+		if found, err := node.EnsureSecrets(r.Kit).Done(ctx); !found {
+			return cmp.Or(err, f.Refusal)
+		}
+	}
+	return nil
 }
