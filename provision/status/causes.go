@@ -112,6 +112,9 @@ func (c *evaluation) causes() []Cause {
 	return slices.Concat([]Cause{}, c.inventoryCauses(), sure, c.extensionCauses(), vague, c.uncheckedCauses())
 }
 
+// needThreeMasters are the interrupted operations that cannot go on with two.
+var needThreeMasters = []gatekeeper.State{gatekeeper.Upgrade, gatekeeper.CAFinish, gatekeeper.Reboot}
+
 // masterCauses begin with the runs of ha-install, which stop components on purpose.
 func (c *evaluation) masterCauses() (all []Cause) {
 	for _, r := range c.st.Running {
@@ -124,7 +127,7 @@ func (c *evaluation) masterCauses() (all []Cause) {
 		return append(all, masters...)
 	case c.lacksMaster(masters):
 		return append(masters, c.interruptedCause()...)
-	case len(masters) == 0 && c.st.Quorum.Voters == 2 && c.st.found.Has(gatekeeper.Reboot): // it cannot go on with two
+	case len(masters) == 0 && c.st.Quorum.Voters == 2 && slices.ContainsFunc(needThreeMasters, c.st.found.Has):
 		return append(c.redundancyCauses(), c.interruptedCause()...)
 	}
 	return append(c.interruptedCause(), masters...)
