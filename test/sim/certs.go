@@ -144,7 +144,7 @@ func (h *Host) selfSign(end time.Time) {
 	h.Put(kubeletServer+".key", 0o600, key)
 }
 
-// selfSigned returns a kubelet's serving certificate, signed by a throwaway CA.
+// selfSigned returns the serving certificate of a kubelet or a controller, signed by a throwaway CA.
 func selfSigned(name string, end time.Time) (cert, key string) {
 	private, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
 	if err != nil {

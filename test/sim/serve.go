@@ -75,13 +75,18 @@ func (h *Host) component(name string) *bufconn.Listener {
 		return nil
 	}
 	return h.server(name, func(p *bufconn.Listener) {
+		cert, key := selfSigned("localhost", time.Now().Add(lifetime))
+		own, err := tls.X509KeyPair([]byte(cert), []byte(key))
+		if err != nil {
+			panic(err)
+		}
 		h.serveHTTP(p, http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 			if name == "kube-scheduler" && r.URL.Path == "/readyz" && h.Unsynced {
 				http.Error(w, "[+]shutdown ok\n[-]informer-sync failed: reason withheld\nreadyz check failed", http.StatusInternalServerError)
 				return
 			}
 			fmt.Fprint(w, "ok")
-		}), h.serverTLS(pkiDir+"/apiserver", pkiDir+"/ca.crt"))
+		}), &tls.Config{Certificates: []tls.Certificate{own}, NextProtos: []string{"h2"}, SessionTicketsDisabled: true})
 	})
 }
 
