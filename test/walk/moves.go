@@ -70,8 +70,8 @@ type Walk struct {
 	Moves  []Move
 }
 
-// Draw returns the walk of a seed, without the named moves. It follows a first run with its --finish, and a kill with a death,
-// more often than chance would.
+// Draw returns the walk of a seed, without the named moves. More often than chance would, it follows a first run
+// with its --finish, a kill with a death, and a finished migration with a command that has the inventory from before.
 func Draw(seed uint64, length int, without ...string) Walk {
 	random := rand.New(rand.NewPCG(seed, 76))
 	var urn []string
@@ -93,6 +93,9 @@ func Draw(seed uint64, length int, without ...string) Walk {
 		} else if points > 0 && random.IntN(4) == 0 {
 			m.Old = 1 + random.IntN(3)
 		}
+		if migrated := last.What == "endpoint finish" || last.What == "network"; migrated && last.Kill+last.Old == 0 && random.IntN(2) == 0 {
+			m = Move{What: []string{"remove", "remove", "remove", "apply", "restore", "renew"}[random.IntN(6)], Which: m.Which, Old: 1}
+		}
 		last = m
 	}
 	return w
@@ -101,7 +104,7 @@ func Draw(seed uint64, length int, without ...string) Walk {
 // Take makes the moves, and then looks for the way out.
 func (s *Sites) Take(t *testing.T, w Walk) (wrong, transcript []string) {
 	t.Helper()
-	s.Start(t, w.Layout, func(_ *testing.T, o *Operator) {
+	s.Start(t, w.Layout, func(t *testing.T, o *Operator) {
 		for _, m := range w.Moves {
 			if len(o.Wrong) == 0 {
 				o.Make(m)
@@ -110,7 +113,9 @@ func (s *Sites) Take(t *testing.T, w Walk) (wrong, transcript []string) {
 		if len(o.Wrong) == 0 {
 			o.WayOut()
 		}
-		wrong, transcript = o.Wrong, o.Transcript
+		if wrong, transcript = o.Wrong, o.Transcript; t.Failed() { // by the simulator itself, so Take does not return
+			t.Log(strings.Join(transcript, "\n"))
+		}
 	})
 	return wrong, transcript
 }

@@ -259,6 +259,29 @@ func TestStatusNamesAWayOut(t *testing.T) {
 			o.PowerOff("w-1")
 			o.Reinstall("cp-1")
 		}},
+		{"with a dead worker and a master that has begun to join", threeMasters, func(_ *testing.T, o *Operator) {
+			o.killAfter("apply INVENTORY", o.AddMaster()+": software")
+			o.PowerOff("w-1")
+		}},
+		{"when the VIP's holder dies while its standby is stopped", threeMasters, func(_ *testing.T, o *Operator) {
+			o.Edit(func(c *inventory.Cluster) {
+				const vip = "198.51.100.101"
+				c.Spec.Endpoint, c.Spec.LoadBalancer = inventory.Endpoint{Host: vip, Port: 8443}, inventory.LoadBalancer{Mode: inventory.BalancerMasters, VIP: vip, VirtualRouterID: 51}
+			})
+			o.killAfter("migrate endpoint INVENTORY", "lb-1: introduce")
+			o.PowerOff("lb-1")
+		}},
+		{"with two masters and an interrupted end of a CA rotation", threeMasters, func(_ *testing.T, o *Operator) {
+			o.must(beginRotation)
+			o.killAfter(finishRotation, "certificates")
+			o.PowerOff("cp-3")
+			o.must("remove --dead INVENTORY cp-3")
+			o.Drop("cp-3")
+		}},
+		{"and no certificate is renewed without the CA that a reset has taken", threeMasters, func(_ *testing.T, o *Operator) {
+			o.killAfter("reset INVENTORY", "lb-1: reset")
+			o.refuses("certs renew --all INVENTORY", o.Current(), "ha-install reset INVENTORY")
+		}},
 		{"and an upgrade spares the last balancer", threeMasters, func(_ *testing.T, o *Operator) {
 			o.PowerOff("lb-1")
 			o.WayOut()
