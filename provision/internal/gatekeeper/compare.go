@@ -23,7 +23,11 @@ import (
 // to judge.
 func (f *finder) compare() {
 	if e := f.change(); e != nil {
-		f.differs(FormerEndpoint, FormerEndpointConflict(e, f.c.EndpointSettings()))
+		difference := FormerEndpoint
+		if own := f.c.Spec.Endpoint; own != e.From.Endpoint && own != e.To.Endpoint { // not even a repair can use it
+			difference = OtherEndpoint
+		}
+		f.differs(difference, FormerEndpointConflict(e, f.c.EndpointSettings()))
 	} else if !f.c.IsAdopted() {
 		f.differs(OtherEndpoint, f.otherEndpoint())
 		if !f.Has(OtherEndpoint) {
