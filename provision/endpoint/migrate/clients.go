@@ -29,7 +29,8 @@ func (m *move) oldClients(ctx context.Context) (lines []string, _ error) {
 			return nil, err
 		}
 		if len(nodes) > 0 {
-			lines = append(lines, "Nodes that the inventory lacks, which "+beginCommand+" moves once it has them: "+nodes.String())
+			lines = append(lines, "Nodes that the inventory lacks, which "+beginCommand+" moves once it has them: "+nodes.String()+
+				"; if their hosts are gone for good: kubectl delete node "+strings.Join(nodes.Names(), " "))
 		}
 		pods, err := m.oldPods(ctx)
 		if err != nil {
