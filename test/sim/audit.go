@@ -66,7 +66,7 @@ func (w *World) inspect(act string) {
 // unused reports whether etcd is one member that no API server has had yet.
 func (w *World) unused() bool {
 	for _, h := range w.hosts {
-		if _, has := h.Files["/etc/kubernetes/manifests/kube-apiserver.yaml"]; has {
+		if _, has := h.Files["/etc/kubernetes/manifests/kube-apiserver.yaml"]; has && !h.off { // one that is off may be of an earlier cluster
 			return false
 		}
 	}

@@ -282,6 +282,20 @@ func TestStatusNamesAWayOut(t *testing.T) {
 			o.killAfter("reset INVENTORY", "lb-1: reset")
 			o.refuses("certs renew --all INVENTORY", o.Current(), "ha-install reset INVENTORY")
 		}},
+		{"when a restore has brought a removed Node into a change of the endpoint", threeMasters, func(_ *testing.T, o *Operator) {
+			o.toOtherVIP()
+			o.must("migrate endpoint INVENTORY")
+			from := o.Backup()
+			o.must("remove INVENTORY w-1")
+			o.Drop("w-1")
+			o.must("restore INVENTORY --from " + from)
+		}},
+		{"and a restore refuses an endpoint that is neither the old nor the new one", threeMasters, func(_ *testing.T, o *Operator) {
+			o.toOtherVIP()
+			o.must("migrate endpoint INVENTORY")
+			third := edited(o.Current(), func(c *inventory.Cluster) { c.Spec.Endpoint.Port++ })
+			o.refuses("restore INVENTORY --from "+o.Backup(), third, "is being changed")
+		}},
 		{"and an upgrade spares the last balancer", threeMasters, func(_ *testing.T, o *Operator) {
 			o.PowerOff("lb-1")
 			o.WayOut()

@@ -21,6 +21,7 @@ var (
 	placeholder    = regexp.MustCompile(`NEWHOST\w*`)
 	runningVersion = regexp.MustCompile(`set spec.kubernetes.version to (v[\d.]+\d)`)
 	toUnlist       = regexp.MustCompile(`delete (.*?) from the inventory`)
+	toDelete       = regexp.MustCompile(`kubectl delete node((?: (?:cp|w)-\d+)+)`)
 	toPowerOff     = regexp.MustCompile(`power off (\S+) instead`)
 )
 
@@ -128,6 +129,13 @@ func (o *Operator) follow(line string) string {
 	if err == nil {
 		o.dropGone(line)
 		return ""
+	}
+	if gone := toDelete.FindStringSubmatch(err.Error()); gone != nil && strings.HasPrefix(line, "ha-install migrate endpoint --finish") {
+		o.note("%s", gone[0])
+		for name := range strings.FieldsSeq(gone[1]) {
+			o.World.API.Remove("nodes", "", name)
+		}
+		return line
 	}
 	_, run, _ := strings.Cut(err.Error(), "\nrun: ")
 	if name := toPowerOff.FindStringSubmatch(run); name != nil && strings.HasPrefix(line, "ha-install recover") {
