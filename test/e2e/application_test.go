@@ -201,6 +201,15 @@ func oneMachine(t *testing.T) {
 			a.visited(t, func() {})
 		})
 	})
+	ha(t, "certs", "rotate-ca", "--finish", "--accept-outage", path).want(t, 3, "shop/shop-0", "kubectl rollout restart")
+	for _, verb := range [][]string{{"restart"}, {"status", "--timeout", "3m"}} {
+		for _, workload := range [][]string{
+			{"shop", "statefulset/shop"}, {"traefik", "deployment/traefik"}, {"local-path-storage", "deployment/local-path-provisioner"},
+			{"metallb-system", "deployment/controller"}, {"metallb-system", "daemonset/speaker"},
+		} {
+			kubectl(t, slices.Concat([]string{"rollout"}, verb, []string{"-n"}, workload)...)
+		}
+	}
 	t.Run("certs rotate-ca --finish", a.unnoticed("certs", "rotate-ca", "--finish", "--accept-outage", path))
 	wantText(t, "the volumes", shopPages(t), pages)
 	if backups, _ := filepath.Glob(filepath.Join(filepath.Dir(path), "backups/*/*/snapshot.db")); len(backups) != 5 {
