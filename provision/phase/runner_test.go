@@ -219,7 +219,8 @@ func TestFinalAnswerStopsPolling(t *testing.T) {
 func TestDeadlineSaysWhatWasSeenLast(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		asked := 0
-		p := Phase{Name: "join", Host: "cp-2", GateTimeout: 2 * time.Second, Gate: []Check{{Name: "three voters", Run: func(context.Context) error {
+		// The deadline falls between two polls. If both were due at once, either could come first.
+		p := Phase{Name: "join", Host: "cp-2", GateTimeout: 2500 * time.Millisecond, Gate: []Check{{Name: "three voters", Every: time.Second, Run: func(context.Context) error {
 			asked++
 			return fmt.Errorf("look %d: 2 voters, wanted 3", asked)
 		}}}}
