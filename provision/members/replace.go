@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
@@ -127,6 +128,7 @@ func (r *replacement) probeLost(ctx context.Context) error {
 	}}) != nil {
 		return cmp.Or(r.remaining.RequireTunnels(ctx, r.remaining.Cluster.ControlPlanes()), r.noQuorumError(v, nil))
 	}
+	r.findUncleaned(v)
 	client, err := r.remaining.AnyAPI(ctx)
 	if err != nil {
 		return err
@@ -137,7 +139,7 @@ func (r *replacement) probeLost(ctx context.Context) error {
 	}
 	r.resumed, r.noted = r.parseNote(noted)
 	r.ended = strings.HasSuffix(noted, noteEnded)
-	for _, l := range r.lost {
+	for _, l := range slices.Concat(r.lost, r.uncleaned) {
 		if m, ok := v.Find(0, layout.PeerURL(l.known)); ok && m.Role != quorum.NoRole {
 			l.member = m
 		}
@@ -148,6 +150,23 @@ func (r *replacement) probeLost(ctx context.Context) error {
 		}
 	}
 	return nil
+}
+
+// findUncleaned finds the masters that an interrupted removal has left without a member. They cannot join as
+// they are, and remove would need the lost hosts.
+func (r *replacement) findUncleaned(v quorum.Verdict) {
+	leaving := inventory.HostNames(r.Lost)
+	for _, ih := range r.remaining.Cluster.ControlPlanes() {
+		member := slices.ContainsFunc(v.Members, func(m quorum.Member) bool {
+			return m.Role != quorum.NoRole && (m.Name == ih.Name || m.PeerURL == layout.PeerURL(ih))
+		})
+		if len(r.With) > 0 && !member && r.target.Facts[ih.Name].Marker.Established {
+			r.uncleaned, leaving = append(r.uncleaned, &lostHost{Host: ih, known: ih, sameName: true}), append(leaving, ih.Name)
+		}
+	}
+	if len(r.uncleaned) > 0 {
+		r.remaining = remainingHosts(r.target, leaving, r.knownHosts()...)
+	}
 }
 
 // requireLost rejects a replacement under the same name if that master has lost nothing.
@@ -209,8 +228,8 @@ func (r *replacement) removalStages() []phase.Stage {
 		proofs,
 		phase.One(r.snapshot()),
 		phase.One(r.recordStart()),
-		phase.InSequence(back, r.fence),
+		phase.InSequence(append(back, r.uncleaned...), r.fence),
 		phase.InSequence(r.lost, r.removeLost),
-		phase.InSequence(r.lost, r.deleteNode),
+		phase.InSequence(slices.Concat(r.lost, r.uncleaned), r.deleteNode),
 	}
 }

@@ -100,6 +100,7 @@ type replacement struct {
 	ReplaceOptions
 	remaining *node.Kit // the cluster's hosts that are not lost
 	lost      []*lostHost
+	uncleaned []*lostHost                // other masters that have no member, but their old files
 	resumed   bool                       // an earlier run started removing members
 	noted     map[string]quorum.MemberID // their IDs by host; 0 if that run finished or used an older version
 	ended     bool                       // that run finished
