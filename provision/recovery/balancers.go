@@ -3,6 +3,7 @@ package recovery
 import (
 	"context"
 	"slices"
+	"strings"
 
 	"github.com/ha-install/ha-install/inventory"
 	"github.com/ha-install/ha-install/provision/balancer"
@@ -11,6 +12,7 @@ import (
 	"github.com/ha-install/ha-install/provision/hostfiles"
 	"github.com/ha-install/ha-install/provision/node"
 	"github.com/ha-install/ha-install/provision/phase"
+	"github.com/ha-install/ha-install/provision/system"
 	"github.com/ha-install/ha-install/templates"
 )
 
@@ -26,7 +28,38 @@ func (r backends) balancersToUpdate() []inventory.Host {
 	if len(r.whole.ControlPlanes()) == len(r.Cluster.ControlPlanes()) {
 		return nil
 	}
-	return r.Cluster.Balancers()
+	return r.balancers()
+}
+
+// balancers includes those that are handing the VIP to others.
+func (r backends) balancers() []inventory.Host {
+	return slices.DeleteFunc(slices.Clone(r.Cluster.Spec.Hosts), func(ih inventory.Host) bool { return !r.Cluster.Balances(ih) && !r.retires(ih) })
+}
+
+func (r backends) retires(ih inventory.Host) bool {
+	former := r.whole.Former()
+	return former != nil && r.whole.Spec.LoadBalancer.VIP != "" && former.Balances(ih) && !r.whole.Balances(ih)
+}
+
+// running returns those of the hosts that answer and run a daemon.
+func (r backends) running(ctx context.Context, unit string, hosts ...inventory.Host) ([]string, error) {
+	return r.Where(ctx, r.Connected(hosts), func(ctx context.Context, _ inventory.Host, h host.Host) (bool, error) {
+		return system.UnitActive(ctx, h, unit)
+	})
+}
+
+// duringHandover returns only HAProxy's files, and none for a balancer that has retired. Which keepalived
+// may run, and with which peers, is for the interrupted change of the endpoint to decide.
+func (r backends) duringHandover(ctx context.Context, ih inventory.Host, b templates.Balancer) ([]host.File, error) {
+	c := r.Cluster
+	if r.retires(ih) {
+		if runs, err := r.running(ctx, "haproxy", ih); len(runs) == 0 {
+			return nil, err
+		}
+		c = c.Former()
+	}
+	files, err := templates.BalancerFiles(c, ih, b)
+	return hostfiles.FromTemplates(slices.DeleteFunc(files, func(f templates.File) bool { return strings.Contains(f.Path, "keepalived") })), err
 }
 
 // dropLostBackends makes a balancer send clients only to the masters being restored. Unreachable
@@ -34,12 +67,13 @@ func (r backends) balancersToUpdate() []inventory.Host {
 // It then sees a VIP holder of higher priority, until all balancers have the same
 // configuration again.
 func (r backends) dropLostBackends(ih inventory.Host) phase.Phase {
+	runs, absent := gate.UnitActive(r.Session, ih, "haproxy"), false
 	return phase.Phase{
 		Name: "leave-out", Host: ih.Name,
 		Done: func(ctx context.Context) (bool, error) {
 			h, files, err := r.reducedFiles(ctx, ih)
-			if err != nil {
-				return false, err
+			if absent = len(files) == 0; absent {
+				return err == nil, err
 			}
 			pending, err := hostfiles.Pending(ctx, h, "balancer", files)
 			return len(pending) == 0, err
@@ -51,7 +85,12 @@ func (r backends) dropLostBackends(ih inventory.Host) phase.Phase {
 			}
 			return balancer.InstallFiles(ctx, h, files)
 		},
-		Gate: []phase.Check{gate.UnitActive(r.Session, ih, "haproxy")},
+		Gate: []phase.Check{{Name: runs.Name, Run: func(ctx context.Context) error {
+			if absent {
+				return nil
+			}
+			return runs.Run(ctx)
+		}}},
 		Explain: func(context.Context) ([]phase.Change, error) {
 			return []phase.Change{{Kind: phase.ChangeReload, Name: "haproxy", Text: "sends nobody to the masters that are left out"}}, nil
 		},
@@ -66,6 +105,14 @@ func (r backends) reducedFiles(ctx context.Context, ih inventory.Host) (host.Hos
 	h, b, err := balancer.Settings(ctx, r.Kit, ih, nil)
 	if err != nil {
 		return nil, nil, err
+	}
+	retiring, err := r.running(ctx, "keepalived", slices.DeleteFunc(r.balancers(), r.Cluster.Balances)...)
+	if err != nil {
+		return nil, nil, err
+	}
+	if len(retiring) > 0 || r.retires(ih) {
+		files, err := r.duringHandover(ctx, ih, b)
+		return h, files, err
 	}
 	b.Ahead = len(r.Cluster.Balancers()) < len(r.whole.Balancers())
 	all, err := templates.BalancerFiles(r.whole, ih, b)

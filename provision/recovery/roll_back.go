@@ -52,7 +52,7 @@ func (rc *recovery) rollBack(all bool) []phase.Stage {
 	}
 	readmit := phase.Stage{}
 	if all && rc.note.Verb == "recover" { // a restore excludes no master from the balancers
-		readmit = phase.InSequence(rc.Cluster.Balancers(), rc.readmitBackends)
+		readmit = phase.InSequence(backends{rc.Kit, rc.fullInventory}.balancers(), rc.readmitBackends)
 		if rc.Cluster.BalancesLocally() {
 			readmit = balancer.Update(rc.Kit, nil)
 		}

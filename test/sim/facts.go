@@ -1,6 +1,7 @@
 package sim
 
 import (
+	"bytes"
 	"encoding/base64"
 	"fmt"
 	"slices"
@@ -23,11 +24,15 @@ func (h *Host) HoldsVIP() bool {
 }
 
 func (h *Host) precedes(other *Host) bool {
-	_, joined := h.Files[etcdManifest]
-	if _, too := other.Files[etcdManifest]; joined != too && h.w.served != nil {
-		return joined
+	if h.w.served != nil && h.hasJoined() != other.hasJoined() {
+		return h.hasJoined()
 	}
 	return h.name < other.name
+}
+
+func (h *Host) hasJoined() bool {
+	_, master := h.Files[etcdManifest]
+	return master && bytes.Contains(h.Files["/var/lib/ha-install/cluster.json"].Content, []byte("established"))
 }
 
 // hear answers preflight's VRRP listener with the test's packets, unless keepalived already

@@ -296,6 +296,15 @@ func TestStatusNamesAWayOut(t *testing.T) {
 			third := edited(o.Current(), func(c *inventory.Cluster) { c.Spec.Endpoint.Port++ })
 			o.refuses("restore INVENTORY --from "+o.Backup(), third, "is being changed")
 		}},
+		{"when quorum is lost while the VIP moves to the masters", threeMasters, func(_ *testing.T, o *Operator) {
+			o.killAfter(strings.TrimPrefix(moveEndpoint(o, Move{Which: 1}), "ha-install "), "cp-1: balancer")
+			o.PowerOff("cp-2")
+			o.PowerOff("cp-3")
+		}},
+		{"when the only spare host is a master that was half removed", fourMasters, func(_ *testing.T, o *Operator) {
+			o.killAfter("remove INVENTORY cp-4", "remove-member")
+			o.PowerOff("cp-2")
+		}},
 		{"and an upgrade spares the last balancer", threeMasters, func(_ *testing.T, o *Operator) {
 			o.PowerOff("lb-1")
 			o.WayOut()
