@@ -60,7 +60,12 @@ type HostKeyError struct {
 	Known []KnownKey
 	// Revoked is set when the key is marked @revoked in known_hosts.
 	Revoked bool
+	// Elsewhere is the "file:line" at which an unknown key is on record for another address, or "".
+	Elsewhere string
 }
+
+// KnownElsewhere is part of the text of a HostKeyError with Elsewhere.
+const KnownElsewhere = "is on record for another address"
 
 // KnownKey is a key that is on record for a host.
 type KnownKey struct {
@@ -98,8 +103,11 @@ func (e *HostKeyError) Error() string {
 		}
 		b.WriteString("; if the host was reinstalled, compare the fingerprint on its console and replace the known key with: " + e.Replacement())
 	default:
-		fmt.Fprintf(&b, "is not known: %s %s; compare it with `ssh-keygen -lf` on the host's console, then add to known_hosts: %s",
-			e.Type, e.Fingerprint, e.Line)
+		fmt.Fprintf(&b, "is not known: %s %s; ", e.Type, e.Fingerprint)
+		if e.Elsewhere != "" {
+			fmt.Fprintf(&b, "it %s (%s). If the host has moved, run ha-install migrate addresses --from OLD_INVENTORY INVENTORY; otherwise ", KnownElsewhere, e.Elsewhere)
+		}
+		b.WriteString("compare it with `ssh-keygen -lf` on the host's console, then add to known_hosts: " + e.Line)
 	}
 	return b.String()
 }

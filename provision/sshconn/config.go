@@ -41,6 +41,8 @@ type Config struct {
 	// Patience is how long an SFTP server may leave a request unanswered before the connection
 	// is closed; default 5 min.
 	Patience time.Duration
+
+	former string // the "host:port" whose entries in KnownHosts count instead; see WithFormerAddresses
 }
 
 // Identity is a private key file.
@@ -89,7 +91,11 @@ func ConfigFor(ctx context.Context, c *inventory.Cluster, h inventory.Host, base
 	if err != nil {
 		return Config{}, fmt.Errorf("%s: %w", h.Name, err)
 	}
-	return s.configFor(ctx, c, h, baseDir)
+	cfg, err := s.configFor(ctx, c, h, baseDir)
+	if err == nil {
+		cfg.former, err = s.formerAddress(ctx, cfg)
+	}
+	return cfg, err
 }
 
 func (s *settings) configFor(ctx context.Context, c *inventory.Cluster, h inventory.Host, baseDir string) (Config, error) {

@@ -22,7 +22,8 @@ type verifier struct {
 	address  string // to look up in known_hosts, "host:port"
 	callback ssh.HostKeyCallback
 	pinned   []ssh.PublicKey
-	any      bool // negotiate any key type, to report the host's key; check is unaffected
+	files    []string // of callback
+	any      bool     // negotiate any key type, to report the host's key; check is unaffected
 }
 
 // newVerifier reads the pinned keys or, if there are none, the known_hosts files. Missing
@@ -47,7 +48,10 @@ func newVerifier(cfg Config) (*verifier, error) {
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w", cfg.Name, err)
 	}
-	v.callback = cb
+	v.callback, v.files = cb, cfg.KnownHosts
+	if former := (verifier{address: cfg.former, callback: cb}); cfg.former != "" && len(former.records()) > 0 {
+		v.address = cfg.former
+	}
 	return v, nil
 }
 
@@ -80,7 +84,9 @@ func (v *verifier) check(_ string, remote net.Addr, key ssh.PublicKey) error {
 		return e
 	case errors.As(err, &unknown):
 		e := v.keyError(key)
-		e.Known = knownKeys(unknown.Want)
+		if e.Known = knownKeys(unknown.Want); len(e.Known) == 0 {
+			e.Elsewhere = v.whereElse(key)
+		}
 		return e
 	default:
 		return fmt.Errorf("%s: host key of %s: %w", v.host, v.address, err)

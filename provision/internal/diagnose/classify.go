@@ -29,6 +29,7 @@ const (
 var endings = []sign{
 	signOf(DiskFull, "", noSpace),
 	signOf(PortInUse, "", `(?i)address already in use`),
+	signOf(AddressGone, "", `bind: cannot assign requested address`),
 	signOf(Clock, "", notYetValid),
 	signOf(CertificateExpired, "", expired),
 	signOf(CertificateForeign, "", foreign),

@@ -54,6 +54,7 @@ const (
 	MissingImage       Kind = "image-missing"
 	MissingProgram     Kind = "program-missing"
 	Swap               Kind = "swap"
+	AddressGone        Kind = "address-changed"
 	// Dependency means that the fault is in another component, such as the API server's etcd.
 	Dependency Kind = "dependency"
 )
@@ -71,6 +72,7 @@ var meanings = map[Kind]string{
 	Clock:              "a clock is wrong",
 	MissingImage:       "its image is missing",
 	MissingProgram:     "its program is missing or cannot run",
+	AddressGone:        "the host no longer has the address that it is set up for",
 	Swap:               "swap is on",
 	Dependency:         "it cannot reach a component that it needs",
 }
