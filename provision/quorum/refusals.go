@@ -197,7 +197,7 @@ func (m Member) MovedRemedy() string {
 	if m.Healthy {
 		return "correct the address of " + m.Name + " in the inventory: its member is healthy at the old one"
 	}
-	return "give the host its old address again, with a DHCP reservation, or run ha-install replace INVENTORY " + m.Name
+	return "give the host its old address again, with a DHCP reservation, or run ha-install migrate addresses INVENTORY"
 }
 
 // removeCommand says how to get rid of a member that is in the way. A healthy

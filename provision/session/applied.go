@@ -33,7 +33,10 @@ func (s *Session) LastApplied(ctx context.Context) (latest *applied.Record, _ er
 // inventoryAfter returns the inventory that a verb has left the cluster with, or nil if the verb keeps no
 // record. Only apply installs and removes addons. A repair passes the record on to the masters that it joins.
 func inventoryAfter(verb string, limited bool, given applied.Document, last *applied.Record, without []inventory.Host) applied.Document {
-	applies := !limited && slices.Contains([]string{"apply", "replace", "upgrade", "upgrade finalize", "migrate endpoint", "migrate network"}, verb)
+	if verb == "replace" { // a living host is still in the session
+		given = given.Without(without)
+	}
+	applies := !limited && slices.Contains([]string{"apply", "replace", "upgrade", "upgrade finalize", "migrate endpoint", "migrate network", "migrate addresses"}, verb)
 	switch {
 	case last == nil && (applies || verb == "adopt" || verb == "restore"), applies && verb == "apply":
 		return given
@@ -65,11 +68,16 @@ func (w Workflow) remember(ctx context.Context, s *Session, given applied.Docume
 	due := slices.DeleteFunc(s.Connected(s.Cluster.ControlPlanes()), func(ih inventory.Host) bool {
 		return record == a.Applied && slices.Contains(a.HaveApplied, ih.Name) || slices.Contains(inventory.HostNames(without), ih.Name)
 	})
-	return s.Each(ctx, due, func(ctx context.Context, _ inventory.Host, h host.Host) error {
-		if m, err := state.ReadMarker(ctx, h); err != nil || m.Cluster != s.Cluster.Metadata.Name || !m.Established { // it has not joined
+	return s.storeOn(ctx, due, host.File{Path: applied.File, Mode: 0o600, Content: content})
+}
+
+// storeOn gives a record to those of the masters that have joined.
+func (s *Session) storeOn(ctx context.Context, masters []inventory.Host, record host.File) error {
+	return s.Each(ctx, masters, func(ctx context.Context, _ inventory.Host, h host.Host) error {
+		if m, err := state.ReadMarker(ctx, h); err != nil || m.Cluster != s.Cluster.Metadata.Name || !m.Established {
 			return nil
 		}
-		_, err := h.Upload(ctx, host.File{Path: applied.File, Mode: 0o600, Content: content})
+		_, err := h.Upload(ctx, record)
 		return err
 	})
 }

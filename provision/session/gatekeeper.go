@@ -3,6 +3,7 @@ package session
 import (
 	"context"
 	"crypto/tls"
+	"maps"
 	"net"
 	"slices"
 	"sync"
@@ -63,6 +64,7 @@ const gatekeeperPatience = 3 * time.Second
 // readForGatekeeper fails only for a master. The workflow decides what to do about other hosts that do not answer.
 func (s *Session) readForGatekeeper(ctx context.Context, withAPI bool, without []inventory.Host) (gatekeeper.Reading, error) {
 	r := gatekeeper.Reading{Hosts: map[string]gatekeeper.Host{}}
+	maps.Copy(r.Hosts, s.absent)
 	var api sync.WaitGroup
 	if withAPI && s.Cluster.Spec.Network.CNI.Managed() {
 		api.Go(func() { r.API = s.askAPI(ctx) })

@@ -57,13 +57,13 @@ func (s *Session) LeaveOut(failed map[string]error) bool {
 	all := map[string]error{}
 	for name, err := range failed {
 		ih, _ := s.Cluster.HostByName(name)
-		if ih.Role != inventory.RoleWorker || heldByOthers(err) {
+		if s.leftOut[name] == nil && (ih.Role != inventory.RoleWorker || heldByOthers(err)) {
 			return false
 		}
 		all[name] = err
 	}
 	maps.Copy(all, s.leftOut) // the first reason stays
-	if len(all) > s.maxLeftOut {
+	if len(all) > len(s.leftOut) && len(all) > s.maxLeftOut {
 		return false
 	}
 	s.leftOut = all

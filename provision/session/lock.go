@@ -100,7 +100,10 @@ func (s *Session) checkMayChange(ctx context.Context) error {
 // takeLock locks all hosts or none. It locks the master with the lowest address before the
 // others, so one of two simultaneous runs wins.
 func (s *Session) takeLock(ctx context.Context, verb string, fence context.CancelCauseFunc) (*clusterLock, error) {
-	masters := lockOrder(s.Cluster)
+	masters := s.Remaining(lockOrder(s.Cluster))
+	if len(masters) == 0 {
+		return nil, &UnreachableError{Err: errors.New("no master that is in service can be reached")}
+	}
 	l := &clusterLock{id: newOperationID(), journal: newJournal(), fence: fence, held: map[string]host.Lock{}}
 	for _, h := range masters {
 		l.masters = append(l.masters, h.Name)

@@ -12,6 +12,7 @@ import (
 	"github.com/ha-install/ha-install/inventory"
 	"github.com/ha-install/ha-install/provision/etcd"
 	"github.com/ha-install/ha-install/provision/host"
+	"github.com/ha-install/ha-install/provision/internal/gatekeeper"
 	"github.com/ha-install/ha-install/provision/kube"
 	"github.com/ha-install/ha-install/provision/sshconn"
 	"github.com/ha-install/ha-install/provision/state"
@@ -39,6 +40,8 @@ type Session struct {
 	// endpointChange is the masters' record, as a workflow found it.
 	endpointChange *state.EndpointChange
 	admission      *admission
+	// absent is what the hosts that are out of service said before they were left out.
+	absent map[string]gatekeeper.Host
 
 	mu         sync.Mutex
 	proof      cachedVerdict           // the latest proof of quorum

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/ha-install/ha-install/provision/layout"
 	"github.com/ha-install/ha-install/provision/phase"
 	"github.com/ha-install/ha-install/provision/quorum"
 )
@@ -56,6 +57,9 @@ func withoutLatencies(v quorum.Verdict) quorum.Verdict {
 // verdict, unless a change has started since. This spares a converged cluster many
 // identical checks.
 func (s *Session) AwaitVerdict(ctx context.Context, want quorum.Want, budget time.Duration) (quorum.Verdict, error) {
+	for _, ih := range s.absentMasters() {
+		want.Missing = append(slices.Clip(want.Missing), layout.PeerURL(ih))
+	}
 	if phase.Ahead(ctx) {
 		return s.verdictAhead(ctx, want, budget)
 	}

@@ -3,6 +3,7 @@ package session
 import (
 	"cmp"
 	"context"
+	"errors"
 	"sync"
 
 	"github.com/ha-install/ha-install/inventory"
@@ -19,6 +20,9 @@ type Workflow struct {
 	DuringRestore bool
 	// Outage lets the verb restart a cluster's only master. Without it, the verb refuses.
 	Outage *Outage
+	// Includes selects the hosts that the verb works on even while they are out of service. It goes on
+	// without the others.
+	Includes func(inventory.Host) bool
 	// Open checks what needs no lock, such as which hosts answer, and returns the job.
 	// It releases what it opens through the session's Defer.
 	Open func(context.Context, *Session) (Job, error)
@@ -34,6 +38,9 @@ type Job struct {
 	Begin func(context.Context) error
 	// Safe reports, after Begin, whether the job may go on where the gatekeeper's table limits its verb.
 	Safe func() bool
+	// KeepsMasters reports, after Begin, that the job stops, adds and removes no master. It may then run
+	// while one is out of service.
+	KeepsMasters func() bool
 	// Stages returns the steps that follow from Begin.
 	Stages func() []phase.Stage
 
@@ -85,7 +92,7 @@ func (w Workflow) Run(ctx context.Context, s *Session, approved *Plan, run *phas
 		if err != nil {
 			return err
 		}
-		if err := w.remember(ctx, s, given, job.Without); ctx.Err() != nil {
+		if err := errors.Join(w.remember(ctx, s, given, job.Without), w.forgetAbsences(ctx, s, job.Without)); ctx.Err() != nil {
 			return cmp.Or(err, ctx.Err())
 		} else if err != nil {
 			run.Notify("warning: not all masters have recorded this inventory; the next apply tries again: " + err.Error())
@@ -106,8 +113,13 @@ func (w Workflow) open(ctx context.Context, s *Session, tell func(string)) (job 
 	var reading sync.WaitGroup
 	given := s.Only(func(inventory.Host) bool { return true })
 	reading.Go(func() { last, _ = given.LastApplied(ctx) }) // the masters that answer stand in
+	var absences bool
+	reading.Go(func() { absences = given.hasAbsences(ctx) })
 	err = s.readEndpointChange(ctx)
-	if reading.Wait(); err == nil {
+	if reading.Wait(); err == nil && absences {
+		err = w.leaveOutAbsent(ctx, s)
+	}
+	if err == nil {
 		job, err = w.Open(ctx, s)
 	}
 	if old := last.Superseded(applied.DocumentOf(given.Cluster, job.Without...)); old != nil {
@@ -178,8 +190,8 @@ func (w Workflow) decide(ctx context.Context, s *Session, j Job, tell func(strin
 	if limit := s.Admission().Limit; limit != nil && (j.Safe == nil || !j.Safe()) {
 		return nil, limit.Refusal
 	}
-	if j.Stages == nil {
-		return nil, nil
+	if err := j.requireMasters(s); err != nil || j.Stages == nil {
+		return nil, err
 	}
 	return j.Stages(), nil
 }

@@ -34,6 +34,9 @@ type Found struct {
 	Applied     *applied.Record
 	HaveApplied []string // the masters that have it
 	Superseded  *applied.Superseded
+	// Maintenance is the most recent record, and Absences are those of its entries that hold for this inventory.
+	Maintenance Maintenance
+	Absences    []Absence
 }
 
 // Has reports whether the cluster is in a state.
@@ -79,6 +82,9 @@ func Find(c *inventory.Cluster, r Reading, without ...inventory.Host) Found {
 		f.network()
 		f.reboot()
 		f.keys()
+		f.maintenance()
+		f.shutdown()
+		f.addresses()
 		f.compare()
 	}
 	slices.SortStableFunc(f.Findings, func(a, b Finding) int { return cmp.Compare(a.State, b.State) })

@@ -44,6 +44,7 @@ var (
 	balancerFiles = []string{templates.KeepalivedPath, templates.HAProxyConfigPath}
 	masterFiles   = append([]string{
 		layout.MarkerFile, layout.RestoreFile, layout.EndpointChangeFile, layout.RotationFile, RebootFile, applied.File,
+		MaintenanceFile, ShutdownFile, AddressChangeFile,
 		kubehost.AdminConf, layout.APIServerManifest, controllerManagerManifest, templates.EncryptionConfigPath, keyring.PublicPath,
 	}, balancerFiles...)
 	flannelFile, ciliumFile = netplugin.Flannel{}.Traits().ConfigFile, netplugin.Cilium{}.Traits().ConfigFile
@@ -53,6 +54,7 @@ var (
 type Host struct {
 	Marker   state.Marker
 	Note     *state.RestoreNote
+	NoNode   bool  // its kubelet lacks the files of a join
 	damaged  error // the marker or the note does not parse
 	endpoint *state.EndpointChange
 	rotation *pki.Rotation
@@ -60,6 +62,7 @@ type Host struct {
 	files    disk
 
 	upgrading, flannel, cilium bool
+	outOfService, held         bool
 }
 
 // disk holds the files that were read.
@@ -76,12 +79,14 @@ func (d disk) ReadFile(_ context.Context, path string) ([]byte, error) {
 // keep a repair from running.
 func ReadHost(ctx context.Context, h host.Reader, role inventory.Role) (Host, error) {
 	wanted := map[inventory.Role][]string{inventory.RoleControlPlane: masterFiles, inventory.RoleLoadBalancer: balancerFiles}[role]
-	seen, err := h.Stat(ctx, append([]string{layout.UpgradeMarkerFile, flannelFile, ciliumFile}, wanted...)...)
+	seen, err := h.Stat(ctx, append([]string{layout.UpgradeMarkerFile, flannelFile, ciliumFile, OutOfServiceFile, HoldFile("kubelet"), kubehost.KubeletConfig, kubehost.KubeletConf}, wanted...)...)
 	if err != nil {
 		return Host{}, err
 	}
 	there := func(path string) bool { _, is := seen[path]; return is }
 	is := Host{files: disk{}, upgrading: there(layout.UpgradeMarkerFile), flannel: there(flannelFile), cilium: there(ciliumFile)}
+	is.outOfService, is.held = there(OutOfServiceFile), there(HoldFile("kubelet"))
+	is.NoNode = !there(kubehost.KubeletConfig) || !there(kubehost.KubeletConf)
 	var mu sync.Mutex
 	var reads errgroup.Group
 	for _, path := range wanted {

@@ -19,6 +19,7 @@ type State int
 const (
 	NewerRelease State = iota
 
+	OtherAddresses
 	FormerEndpoint
 	OtherEndpoint
 	OtherBalancers
@@ -26,8 +27,10 @@ const (
 	OtherPodNetwork
 	UnlistedMaster
 
+	AddressChange
 	Restore
 	Reset
+	Shutdown
 	Upgrade
 	CAFinish
 	EndpointChange
@@ -40,24 +43,26 @@ const (
 	SecretsKey
 	TokenKey
 	ReversibleUpgrade
+	MasterOut
+	HostOut
 
 	States // how many there are
 )
 
 // kinds name the states in JSON.
 var kinds = [States]string{
-	"newer-release", "former-endpoint", "other-endpoint", "other-balancers", "other-networks", "other-pod-network", "unlisted-master",
-	"restore", "reset", "upgrade", "ca-finish", "endpoint-change", "add-ipv6", "move-to-cilium", "reboot",
-	"ca-rotation", "endpoint-moved", "secrets-key", "service-account-key", "reversible-upgrade",
+	"newer-release", "other-addresses", "former-endpoint", "other-endpoint", "other-balancers", "other-networks", "other-pod-network", "unlisted-master",
+	"address-change", "restore", "reset", "shutdown", "upgrade", "ca-finish", "endpoint-change", "add-ipv6", "move-to-cilium", "reboot",
+	"ca-rotation", "endpoint-moved", "secrets-key", "service-account-key", "reversible-upgrade", "master-out-of-service", "out-of-service",
 }
 
 func (s State) String() string { return kinds[s] }
 
 // Unfinished reports whether the state is an operation, and not a difference.
-func (s State) Unfinished() bool { return s >= Restore }
+func (s State) Unfinished() bool { return s >= AddressChange }
 
 // Interrupted reports whether a run has stopped half way. The other operations wait for their second command.
-func (s State) Interrupted() bool { return s >= Restore && s < CARotation }
+func (s State) Interrupted() bool { return s >= AddressChange && s < CARotation }
 
 // Action is what a verb does in a state.
 type Action string
@@ -81,39 +86,44 @@ const (
 // table has a cell for each verb and State. A verb refuses only where it would lose data, cause an
 // outage, or fail half way. The groups of columns are those of the states:
 //
-//	release | former endpoint, endpoint, balancers, networks, pod network, master
-//	        | restore, reset, upgrade, CA finish, endpoint, IPv6, Cilium, reboot
-//	        | CA, endpoint, key for Secrets, key for service accounts, reversible upgrade
+//	release | addresses, former endpoint, endpoint, balancers, networks, pod network, master
+//	        | addresses, restore, reset, shutdown, upgrade, CA finish, endpoint, IPv6, Cilium, reboot
+//	        | CA, endpoint, key for Secrets, key for service accounts, reversible upgrade, master out of service, other host out of service
 var table = map[string]string{
-	"apply":                            "X | X X . X X X | X w L w L L L w | . . . . .",
-	"replace":                          "X | X X . X X X | X w L w L L L w | . . . . .",
-	"remove":                           "X | X X X w w X | X w w w w w w w | . . . . .",
-	"recover":                          "X | L X X X X X | R w L w L L L w | . . . . .",
-	"restore":                          "X | w X w X X X | R w w w w w w w | . . . . .",
-	"restore objects":                  "X | w w w w w w | X w w w w w w w | . . . . .",
-	"reset":                            "X | w w w w w w | . R . . . . . . | . . . . .",
-	"upgrade":                          "X | X X w X X X | X w R X X X X w | . . . . R",
-	"upgrade --reversible":             "X | X X w X X X | X w R X X X X w | . . . . R",
-	"upgrade back":                     "X | X X w X X X | X w R X X X X w | . . . . R",
-	"upgrade finalize":                 "X | X X w X X X | X w R X X X X w | . . . . R",
-	"migrate endpoint":                 "X | R R R X X X | X w X L R X X w | L R . . .",
-	"migrate network":                  "X | X X . R R X | X w X X X R R w | . . . . .",
-	"certs renew":                      "X | X X w w w X | L w X L w w w w | . . . . .",
-	"certs rotate-ca":                  "X | X X X w X X | X w X R X X X w | R . . . .",
-	"certs rotate-encryption-key":      "X | X X w w w X | X w X w X w w w | . . R . .",
-	"certs rotate-service-account-key": "X | X X w w w X | X w X w X w w w | . . . R .",
-	"certs turn":                       ". | . . . . . . | X . . . . . . . | . . . . .",
-	"reboot":                           "X | X X w w X X | X w X w w w w R | . . . . .",
-	"drill":                            "X | w X w w w X | X w w w w w w w | . . . . .",
-	"etcd defragment":                  "X | X w w w w w | X w X w w w w w | . . . . .",
-	"etcd move-leader":                 "X | X w w w w w | X w X w w w w w | . . . . .",
-	"etcd alarms disarm":               "X | X w w w w w | w w w w w w w w | . . . . .",
-	"backup schedule":                  "X | X w w w w w | X w X w w w w w | . . . . .",
-	"backup schedule --off":            "X | X w w w w w | X w X w w w w w | . . . . .",
-	"adopt":                            "X | . . . . . . | X . . . . . . . | . . . . .",
-	"adopt --undo":                     "X | . . . . . . | X . . . . . . . | . . . . .",
-	OtherVerb:                          "X | w w w w w w | X w w w w w w w | . . . . .",
-	OtherRepair:                        "X | w w w w w w | . w w w w w w w | . . . . .",
+	"apply":                            "X | w X X . X X X | X X w L L w L L L w | . . . . . L w",
+	"replace":                          "X | w X X . X X X | X X w L L w L L L w | . . . . . L w",
+	"remove":                           "X | w X X X w w X | X X w w w w w w w w | . . . . . L w",
+	"recover":                          "X | L L X X X X X | L R w w L w L L L w | . . . . . L w",
+	"restore":                          "X | X w X w X X X | X R w w w w w w w w | . . . . . X w",
+	"restore objects":                  "X | w w w w w w w | X X w X w w w w w w | . . . . . w w",
+	"reset":                            "X | w w w w w w w | . . R . . . . . . . | . . . . . . .",
+	"upgrade":                          "X | w X X w X X X | X X w X R X X X X w | . . . . R X w",
+	"upgrade --reversible":             "X | w X X w X X X | X X w X R X X X X w | . . . . R X w",
+	"upgrade back":                     "X | w X X w X X X | X X w X R X X X X w | . . . . R X w",
+	"upgrade finalize":                 "X | w X X w X X X | X X w X R X X X X w | . . . . R X w",
+	"migrate endpoint":                 "X | w R R R X X X | X X w X X L R X X w | L R . . . X X",
+	"migrate network":                  "X | w X X . R R X | X X w X X X X R R w | . . . . . X X",
+	"migrate addresses":                "X | R X L L X X X | R R X . w w w w w w | . . . . . . .",
+	"certs renew":                      "X | w X X w w w X | w L w w X L w w w w | . . . . . X w",
+	"certs rotate-ca":                  "X | w X X X w X X | X X w X X R X X X w | R . . . . X X",
+	"certs rotate-encryption-key":      "X | w X X w w w X | X X w X X w X w w w | . . R . . X w",
+	"certs rotate-service-account-key": "X | w X X w w w X | X X w X X w X w w w | . . . R . X X",
+	"certs turn":                       ". | . . . . . . . | . X . . . . . . . . | . . . . . . .",
+	"reboot":                           "X | w X X w w X X | X X w X X w w w w R | . . . . . L w",
+	"maintenance begin":                "X | X X X X X X X | X X X X X X X X X w | . . . . . L w",
+	"maintenance end":                  "X | w X X X X X X | X X X w X w w w w w | . . . . . R R",
+	"shutdown":                         "X | X X X w w w X | X X X R X X X X X w | . . . . . w w",
+	"start":                            "X | X X X w X X X | X X X R w w w w w w | . . . . . w w",
+	"drill":                            "X | w w X w w w X | X X w X w w w w w w | . . . . . X X",
+	"etcd defragment":                  "X | w X w w w w w | X X w w X w w w w w | . . . . . X w",
+	"etcd move-leader":                 "X | w X w w w w w | X X w w X w w w w w | . . . . . w w",
+	"etcd alarms disarm":               "X | w X w w w w w | w w w w w w w w w w | . . . . . X w",
+	"backup schedule":                  "X | w X w w w w w | X X w w X w w w w w | . . . . . X w",
+	"backup schedule --off":            "X | w X w w w w w | X X w w X w w w w w | . . . . . X w",
+	"adopt":                            "X | . . . . . . . | X X . . . . . . . . | . . . . . . .",
+	"adopt --undo":                     "X | . . . . . . . | X X . X . . . . . . | . . . . . X X",
+	OtherVerb:                          "X | w w w w w w w | X X w w w w w w w w | . . . . . w w",
+	OtherRepair:                        "X | w w w w w w w | w . w w w w w w w w | . . . . . w w",
 }
 
 // Verbs returns the verbs that have a row, sorted.
@@ -145,6 +155,8 @@ type Admission struct {
 	Refusal error
 	// Limit is the first state in which the verb is Limited, or nil.
 	Limit *Finding
+	// ShortOfMaster is the refusal for work that needs the master that is out of service, or takes another one down.
+	ShortOfMaster error
 }
 
 // Admit looks a verb up. One that resumes an interrupted run is not held up by the operations after
@@ -156,6 +168,8 @@ func Admit(verb string, found Found) Admission {
 		case action == Runs:
 		case action == Resumes:
 			resumes = resumes || f.State.Interrupted()
+		case f.State == MasterOut && action == Limited: // the session decides, since the verb may be about that master
+			a.Warnings, a.ShortOfMaster = append(a.Warnings, f.Text), f.Refusal
 		case action == Warns, resumes && action == Refuses:
 			a.Warnings = append(a.Warnings, f.Text)
 		case action == Limited:
@@ -172,7 +186,13 @@ func Admit(verb string, found Found) Admission {
 
 // refusal does not send a repair to a migration, which needs the master that is to be repaired.
 func (found Found) refusal(verb string, f Finding) error {
+	if first := found.Findings[0]; first.State == OtherAddresses && f.State == OtherEndpoint { // the endpoint may move with the hosts
+		return first.Refusal
+	}
 	var conflict *failure.ConflictError
+	if verb == "migrate addresses" && f.State >= OtherNetworks && f.State <= OtherPodNetwork {
+		return found.OnlyAddresses(f.Refusal)
+	}
 	ahead := f.State >= OtherEndpoint && f.State <= OtherPodNetwork && found.Applied != nil && found.Superseded == nil && !found.Has(AddIPv6)
 	if !ahead || verb != "replace" && verb != "recover" && verb != "remove" || !errors.As(f.Refusal, &conflict) {
 		return f.Refusal

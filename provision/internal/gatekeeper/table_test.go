@@ -76,8 +76,9 @@ func in(states ...State) (found Found) {
 }
 
 // Whatever two operations are unfinished, a command that finishes one of them runs, and so do the repairs.
+// Only a restore and a change of addresses precede replace. Both can finish without a lost master.
 func TestNoTwoOperationsBlockEachOther(t *testing.T) {
-	for first := Restore; first < States; first++ {
+	for first := AddressChange; first < States; first++ {
 		for second := first; second < States; second++ {
 			found := in(slices.Compact([]State{first, second})...)
 			if !slices.ContainsFunc(Verbs(), func(verb string) bool {
@@ -87,7 +88,7 @@ func TestNoTwoOperationsBlockEachOther(t *testing.T) {
 				t.Errorf("nothing leads on from %s and %s", first, second)
 			}
 			for _, repair := range []string{"recover", "replace"} {
-				if err := Admit(repair, found).Refusal; err != nil && (first != Restore || repair == "recover") {
+				if err := Admit(repair, found).Refusal; err != nil && (first > Restore || repair == "recover") {
 					t.Errorf("%s is refused in %s and %s", repair, first, second)
 				}
 			}
@@ -128,9 +129,9 @@ func TestAdmit(t *testing.T) {
 var (
 	words    = map[Action]string{Runs: "runs", Warns: "warns", Resumes: "**leads on**", Limited: "limited", Refuses: "refuses"}
 	headings = [States]string{
-		"Newer release", "Former endpoint", "Endpoint", "Balancers", "Networks", "Pod network", "Unlisted master",
-		"Restore", "Reset", "Upgrade", "CA finish", "Endpoint", "IPv6", "Cilium", "Reboot",
-		"CAs", "Endpoint", "Key for Secrets", "Key for tokens", "Reversible upgrade",
+		"Newer release", "Addresses", "Former endpoint", "Endpoint", "Balancers", "Networks", "Pod network", "Unlisted master",
+		"Addresses", "Restore", "Reset", "Shutdown", "Upgrade", "CA finish", "Endpoint", "IPv6", "Cilium", "Reboot",
+		"CAs", "Endpoint", "Key for Secrets", "Key for tokens", "Reversible upgrade", "Master out of service", "Other host out of service",
 	}
 )
 
@@ -172,7 +173,7 @@ This page is generated from the table that the verbs obey. [Unfinished work and 
 %s
 ## The inventory or the program does not fit the cluster
 
-%s`, markdown(Restore, CARotation), markdown(CARotation, States), markdown(NewerRelease, Restore))
+%s`, markdown(AddressChange, CARotation), markdown(CARotation, States), markdown(NewerRelease, AddressChange))
 	if *update {
 		if err := os.WriteFile(file, []byte(want), 0o644); err != nil {
 			t.Fatal(err)
