@@ -46,10 +46,11 @@ func WorkflowWith(o Options) session.Workflow {
 			return session.Job{}, err
 		}
 		return session.Job{
-			Begin:  func(ctx context.Context) error { return begin(ctx, k) },
-			Safe:   func() bool { return len(bareMasters(k)) > 0 },
-			Stages: func() []phase.Stage { return ownStages(k, o) },
-			Inputs: k.PlanInputs,
+			Begin:        func(ctx context.Context) error { return begin(ctx, k) },
+			Safe:         func() bool { return len(bareMasters(k)) > 0 },
+			KeepsMasters: func() bool { return len(bareMasters(k)) == 0 },
+			Stages:       func() []phase.Stage { return ownStages(k, o) },
+			Inputs:       k.PlanInputs,
 		}, autobackup.CheckTimers(ctx, s)
 	}}
 }

@@ -40,7 +40,7 @@ func AfterRepair(ctx context.Context, k *node.Kit) ([]phase.Stage, error) {
 
 // bareMasters includes one whose join was interrupted.
 func bareMasters(k *node.Kit) []inventory.Host {
-	_, bare := k.SplitByInService(k.Cluster.ControlPlanes())
+	_, bare := k.SplitByInService(k.Remaining(k.Cluster.ControlPlanes()))
 	return bare
 }
 

@@ -82,7 +82,7 @@ func drainedMasters(ctx context.Context, s *session.Session, masters []inventory
 	if err != nil {
 		return nil, err
 	}
-	return slices.DeleteFunc(slices.Clone(masters), func(ih inventory.Host) bool {
+	return slices.DeleteFunc(s.Remaining(masters), func(ih inventory.Host) bool {
 		for _, v := range views {
 			if server, _ := v.Server(ih.Name); server.AdminDisabled() {
 				return false

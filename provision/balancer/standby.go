@@ -72,7 +72,7 @@ func backendsUp(s *session.Session, ih inventory.Host, masters []inventory.Host)
 		if err != nil {
 			return err
 		}
-		for _, master := range masters {
+		for _, master := range s.Remaining(masters) {
 			if server, _ := view.Server(master.Name); server.State != haproxy.Up {
 				return fmt.Errorf("on %s, %s is %s", ih.Name, master.Name, server)
 			}

@@ -21,6 +21,17 @@ const (
 	restartGracefully Restart = "leave" // all components, in a Turn
 )
 
+// RestartOf returns the Restart of everything that a node runs for the cluster. graceful is that of Turn.Change.
+func RestartOf(ih inventory.Host, graceful bool) Restart {
+	switch {
+	case ih.Role != inventory.RoleControlPlane:
+		return RestartKubelet
+	case graceful:
+		return restartGracefully
+	}
+	return restartNow
+}
+
 // SwapFilesScript renames staged files into place while their readers are stopped. The kubelet
 // needs each of its *-current.pem to be a link, and keeps the older certificates beside it.
 //

@@ -76,6 +76,8 @@ type Exceptions struct {
 	NoSpace bool
 	// StopsHost means that any daemon may stop, so a balancer gives up the VIP. Host may have any role.
 	StopsHost bool
+	// StaysDown means that the master does not come back in this turn, so only the others are proven.
+	StaysDown bool
 	// Successor is the master that takes over etcd's leadership; default: the best follower.
 	Successor *inventory.Host
 	// AlwaysProves asks for leaders and an external balancer even if the master is done already.
@@ -99,7 +101,7 @@ func Turns(k *node.Kit, turns []Turn, then ...phase.Phase) (phases []phase.Phase
 		phases, names = append(phases, p), append(names, t.Name)
 	}
 	phases = append(phases, then...)
-	if t := turns[0]; t.isMaster() {
+	if t := turns[0]; t.isMaster() && !t.StaysDown {
 		phases = append(phases, balancer.ReadmitAfter(k, t.Host, names...))
 	}
 	return phases
@@ -125,7 +127,7 @@ func (t *activeTurn) phase() phase.Phase {
 		Needs: t.needs(), Do: t.do, Undo: t.putBack,
 		Gate: t.proofs(), GateTimeout: t.timeout(),
 	}
-	if !t.isMaster() {
+	if !t.isMaster() || t.StaysDown {
 		return p
 	}
 	if t.Explain != nil && t.restarts() { // a plan checks no prerequisites

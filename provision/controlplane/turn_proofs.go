@@ -13,6 +13,7 @@ import (
 	"github.com/ha-install/ha-install/provision/gate"
 	"github.com/ha-install/ha-install/provision/host"
 	"github.com/ha-install/ha-install/provision/internal/staticpod"
+	"github.com/ha-install/ha-install/provision/layout"
 	"github.com/ha-install/ha-install/provision/phase"
 	"github.com/ha-install/ha-install/provision/quorum"
 	"github.com/ha-install/ha-install/provision/session"
@@ -30,6 +31,10 @@ func (t *activeTurn) proofs() []phase.Check {
 	verb := t.Verb
 	if verb == "" {
 		verb = t.Name
+	}
+	if t.StaysDown {
+		others := quorum.Want{What: "without " + t.Host.Name, AllHealthy: true, Missing: []string{layout.PeerURL(t.Host)}}
+		return append([]phase.Check{gate.QuorumWith(t.s, others), gate.LeadersRenewedWithin(t.s, timing.LeaseRenewalWindow)}, t.Proofs...)
 	}
 	changed := func() bool { return t.changed }
 	inDoubt := func() bool { return t.changed || t.AlwaysProves }

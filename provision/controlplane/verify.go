@@ -18,7 +18,7 @@ func Verify(k *node.Kit) phase.Phase { return VerifyWith(k, gate.AllMastersVote(
 // VerifyWith verifies the cluster with a custom check of etcd's members.
 func VerifyWith(k *node.Kit, votes phase.Check) phase.Phase {
 	checks := []phase.Check{votes}
-	for _, ih := range k.Cluster.ControlPlanes() {
+	for _, ih := range k.Remaining(k.Cluster.ControlPlanes()) {
 		checks = append(checks, gate.UnlessCrashing(k.Session, ih, time.Time{}, gate.ComponentsHealthy(k.Session, ih)))
 	}
 	checks = append(checks, gate.LeadersElected(k.Session))

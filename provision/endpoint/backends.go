@@ -158,7 +158,7 @@ func servedFingerprints(ctx context.Context, d kube.Dialer, address string, ca *
 // CheckAllBackendsAnswer checks that ih reaches every master through the endpoint. This detects a
 // balancer that cannot route a backend's connection back to that backend (hairpin).
 func CheckAllBackendsAnswer(ctx context.Context, s *session.Session, ih inventory.Host) error {
-	masters := s.Cluster.ControlPlanes()
+	masters := s.Remaining(s.Cluster.ControlPlanes())
 	seen, err := answeringBackends(ctx, s, s.On(ih.Name), 8*len(masters))
 	if err != nil {
 		return fmt.Errorf("%s: endpoint %s: %w", ih.Name, s.Endpoint(), err)

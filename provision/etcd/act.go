@@ -90,6 +90,23 @@ func (m *Members) Promote(ctx context.Context, id quorum.MemberID) error {
 	}, nil)
 }
 
+// SetPeerURL gives the named member another peer URL. It keeps its ID, its vote and its data, so the others
+// need only quorum. etcd refuses a URL that another member has.
+func (m *Members) SetPeerURL(ctx context.Context, name, peerURL string) error {
+	var id quorum.MemberID
+	return m.change(ctx, "update "+name, 0, func(_ context.Context, list []quorum.Listed) (bool, error) {
+		i := slices.IndexFunc(list, func(l quorum.Listed) bool { return l.Name == name })
+		if i < 0 {
+			return false, errors.New("it is not in the member list")
+		}
+		id = list[i].ID
+		return quorum.HasURL(list[i].PeerURLs, peerURL), nil
+	}, func(ctx context.Context, c *conn) error {
+		_, err := c.MemberUpdate(ctx, uint64(id), []string{peerURL})
+		return err
+	}, nil)
+}
+
 // Remove removes a member by ID, and moves leadership away from it first. An unlisted
 // member is success. We do not rely on kubeadm reset: it exits with 0 even if the removal
 // fails.

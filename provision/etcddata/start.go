@@ -9,6 +9,7 @@ import (
 	"github.com/ha-install/ha-install/inventory"
 	"github.com/ha-install/ha-install/provision/controlplane"
 	"github.com/ha-install/ha-install/provision/gate"
+	"github.com/ha-install/ha-install/provision/internal/gatekeeper"
 	"github.com/ha-install/ha-install/provision/kube"
 	"github.com/ha-install/ha-install/provision/kubehost"
 	"github.com/ha-install/ha-install/provision/layout"
@@ -21,13 +22,14 @@ import (
 
 // StartEtcdScript writes etcd's manifest and starts the kubelet with only that pod. On a
 // bare host it also configures the kubelet. It first stops a running etcd, whose quota
-// may have been raised since.
+// may have been raised since. A master that was held until it had the new data may start now.
 //
 //	$1 kubeadm's configuration  $2 an argument that identifies this host's etcd
 var StartEtcdScript = `set -eu
 systemctl stop kubelet.service
 kubeadm init phase etcd local --config "$1"
 ` + controlplane.StopProcessFunctions + `stop_etcd "$2"
+rm -f ` + gatekeeper.HoldFile("kubelet") + `
 if [ -e ` + kubehost.KubeletConfig + ` ]; then systemctl start kubelet.service; else kubeadm init phase kubelet-start --config "$1"; fi
 `
 

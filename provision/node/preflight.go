@@ -113,6 +113,15 @@ const preflightTimeout = 3 * time.Minute
 
 // PreflightWith is Preflight with the caller's options.
 func PreflightWith(k *Kit, options preflight.Options) phase.Phase {
+	return preflightFor(k, options, nil)
+}
+
+// PreflightOnly judges some findings, for a verb that the others must not stop.
+func PreflightOnly(k *Kit, counts func(preflight.Finding) bool) phase.Phase {
+	return preflightFor(k, preflight.Options{Balancers: true}, counts)
+}
+
+func preflightFor(k *Kit, options preflight.Options, counts func(preflight.Finding) bool) phase.Phase {
 	options.LeftBehind = inventory.HostNames(k.LeftBehind())
 	return phase.Phase{
 		Name: "preflight", GateTimeout: preflightTimeout,
@@ -120,6 +129,9 @@ func PreflightWith(k *Kit, options preflight.Options) phase.Phase {
 			options := options
 			options.Unfinished = unfinishedHosts(k)
 			report := RunPreflight(ctx, k.Session, k.Bundle, !k.Planning(), options)
+			if counts != nil {
+				report.Findings = slices.DeleteFunc(report.Findings, func(f preflight.Finding) bool { return !counts(f) })
+			}
 			k.renderCache.Store(preflightKey{}, report)
 			err := judgePreflight(ctx, k, report)
 			if k.Bundle != nil && k.Bundle.Manifest().SignatureWarning() != "" {

@@ -7,7 +7,7 @@ import (
 	"slices"
 )
 
-// WithNames has the cluster's CA sign the first certificate in content again, with the names and
+// WithNames has the CA that issued the first certificate in content sign it again, with the names and
 // addresses in add, and without those in drop. Its key and its lifetime stay, so one rename puts it
 // into use. It returns nil if nothing would change.
 func (s *CASet) WithNames(content []byte, add, drop []string) ([]byte, error) {
@@ -28,7 +28,9 @@ func (s *CASet) WithNames(content []byte, add, drop []string) ([]byte, error) {
 	if slices.Equal(names, had) {
 		return nil, nil
 	}
-	if !signedBy(leaf, s.ca.cert) {
+	all := s.authorities()
+	i := slices.IndexFunc(all[:], func(a authority) bool { return signedBy(leaf, a.cert) })
+	if i < 0 {
 		return nil, ErrForeign
 	}
 	template := &x509.Certificate{
@@ -42,7 +44,7 @@ func (s *CASet) WithNames(content []byte, add, drop []string) ([]byte, error) {
 			template.DNSNames = append(template.DNSNames, name)
 		}
 	}
-	issued, err := s.ca.issue(template, leaf.PublicKey)
+	issued, err := all[i].issue(template, leaf.PublicKey)
 	if err != nil {
 		return nil, err
 	}

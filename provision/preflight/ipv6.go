@@ -61,7 +61,7 @@ func changedIPv6Address(s checkedHost) []verdict {
 		return fail("it joined the cluster without IPv6", "the address families that the cluster has",
 			"run ha-install migrate network INVENTORY, which adds IPv6; or remove spec.network.ipv6 and each ipv6Address")
 	}
-	return newAddress(s, was, s.ipv6())
+	return newAddress(was, s.ipv6())
 }
 
 func ipv6Settings(s checkedHost) (out []verdict) {

@@ -7,7 +7,6 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/ha-install/ha-install/inventory"
 	"github.com/ha-install/ha-install/provision/hostfacts"
 )
 
@@ -18,7 +17,7 @@ func decideInternalAddress(s checkedHost) []verdict {
 	}
 	if name := s.facts.InterfaceOf(a); name != "" {
 		if was := s.facts.NodeIP; was.IsValid() && was != a && s.ours() && !slices.Contains(s.opt.Replaced, s.host.Name) {
-			return newAddress(s, was, a)
+			return newAddress(was, a)
 		}
 		return ok("%s on %s", a, name)
 	}
@@ -33,13 +32,9 @@ func decideInternalAddress(s checkedHost) []verdict {
 }
 
 // newAddress refuses a node whose address has changed since it joined. Its certificates and its etcd member have the old one.
-func newAddress(s checkedHost, was, is netip.Addr) []verdict {
-	rejoin := "ha-install remove INVENTORY " + s.host.Name + ", then ha-install apply INVENTORY"
-	if s.is(inventory.RoleControlPlane) {
-		rejoin = "ha-install replace INVENTORY " + s.host.Name
-	}
+func newAddress(was, is netip.Addr) []verdict {
 	return fail(fmt.Sprintf("it joined the cluster as %s, and the inventory says %s", was, is), "an address that does not change",
-		"give it "+was.String()+" again, with a DHCP reservation, or run "+rejoin)
+		"give it "+was.String()+" again, with a DHCP reservation, or run ha-install migrate addresses INVENTORY")
 }
 
 // decideVIPSubnet checks that the VIP is in a subnet of keepalived's interface.

@@ -23,6 +23,10 @@ func (r *renewal) begin(ctx context.Context) error {
 	if err := liveness.RequireDead(ctx, r.Session, notWorkers(r.Lost)); err != nil {
 		return err
 	}
+	return r.survey(ctx)
+}
+
+func (r *renewal) survey(ctx context.Context) error {
 	if err := r.FindStartingPoint(ctx); err != nil {
 		return err
 	}

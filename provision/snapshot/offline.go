@@ -19,6 +19,8 @@ type Offline struct {
 	EtcdVersion     string
 	Verdict         quorum.Verdict // the state of the cluster, for the manifest
 	Download        func(context.Context, io.Writer) error
+	// Whole means that it is from the most recent log of a majority, and so has every acknowledged write.
+	Whole bool
 }
 
 // ImportInPhase is TakeInPhase for an offline snapshot. It marks the backup as taken
@@ -51,6 +53,9 @@ func (b *job) download(ctx context.Context, from Offline) error {
 	m.Snapshot, m.ClusterID, m.EtcdVersion = written, from.Cluster, from.EtcdVersion
 	m.From, m.Member = from.Host, from.Member
 	m.Verdict, m.Members = from.Verdict.State, listMembers(from.Verdict)
+	if from.Whole {
+		return nil
+	}
 	phase.Tell(ctx, fmt.Sprintf("warning: etcd on %s did not answer, so the snapshot comes from a copy of its data. The last acknowledged writes may be missing; the backup records this", from.Host))
 	return nil
 }

@@ -10,6 +10,7 @@ import (
 	"slices"
 
 	"github.com/ha-install/ha-install/inventory"
+	"github.com/ha-install/ha-install/provision/balancer"
 	"github.com/ha-install/ha-install/provision/endpoint"
 	"github.com/ha-install/ha-install/provision/host"
 	"github.com/ha-install/ha-install/provision/internal/repoint"
@@ -19,6 +20,7 @@ import (
 	"github.com/ha-install/ha-install/provision/phase"
 	"github.com/ha-install/ha-install/provision/pki"
 	"github.com/ha-install/ha-install/provision/session"
+	"github.com/ha-install/ha-install/provision/state"
 	"github.com/ha-install/ha-install/templates/kubeadm"
 	"github.com/ha-install/ha-install/templates/timing"
 )
@@ -36,6 +38,15 @@ func BothEndpoints(k *node.Kit) []phase.Stage {
 	return []phase.Stage{Names(k, running, slices.Concat(kubeadm.EndpointNames(k.Cluster), kubeadm.EndpointNames(former)), nil, func(f host.File) phase.Change {
 		return phase.Change{Kind: phase.ChangeCertificate, Name: f.Path, Text: "for both endpoints", Withheld: phase.WithheldSecret}
 	})}
+}
+
+// UpdateBalancers gives the balancers the masters of k. After an interrupted change of the endpoint, their files
+// also bring the new VIP, so it takes that change's own steps. It then needs k.Secrets.
+func UpdateBalancers(k *node.Kit) []phase.Stage {
+	if e := k.EndpointChange(); e != nil && e.Stage == state.EndpointMoving {
+		return append(BothEndpoints(k), balancer.Stages(k)...)
+	}
+	return []phase.Stage{balancer.Update(k, balancer.NewcomersLast(k.Cluster.Balancers(), k.Facts))}
 }
 
 // Names changes the names of each master's API server, which loads its certificate without a restart.
