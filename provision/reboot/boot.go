@@ -10,10 +10,12 @@ import (
 	"github.com/ha-install/ha-install/provision/controlplane"
 	"github.com/ha-install/ha-install/provision/etcd"
 	"github.com/ha-install/ha-install/provision/gate"
+	"github.com/ha-install/ha-install/provision/host"
 	"github.com/ha-install/ha-install/provision/kubehost"
 	"github.com/ha-install/ha-install/provision/layout"
 	"github.com/ha-install/ha-install/provision/phase"
 	"github.com/ha-install/ha-install/provision/quorum"
+	"github.com/ha-install/ha-install/provision/session"
 	"github.com/ha-install/ha-install/templates/timing"
 )
 
@@ -74,15 +76,15 @@ type bootState struct {
 	reason string // why the host needs a reboot, or ""
 }
 
-func (r *rollingReboot) bootState(ctx context.Context, ih inventory.Host) (bootState, error) {
-	out, err := r.On(ih.Name).Query(ctx, "sh", "-c", StateScript, "boot-state", "")
+func readBoot(ctx context.Context, h host.Reader) (bootState, error) {
+	out, err := h.Query(ctx, "sh", "-c", StateScript, "boot-state", "")
 	id, reason, _ := strings.Cut(strings.TrimSpace(string(out)), "\n")
 	return bootState{id, reason}, err
 }
 
 // rebootDue reports whether a host has yet to reboot in this run.
 func (r *rollingReboot) rebootDue(ctx context.Context, ih inventory.Host) (bool, error) {
-	state, err := r.bootState(ctx, ih)
+	state, err := readBoot(ctx, r.On(ih.Name))
 	return state.id == r.turn(ih).Boot && (!r.IfNeeded || state.reason != ""), err
 }
 
@@ -92,7 +94,7 @@ func (r *rollingReboot) reboot(ih inventory.Host) controlplane.Turn {
 		if !requested {
 			return nil
 		}
-		state, err := r.bootState(ctx, ih)
+		state, err := readBoot(ctx, r.On(ih.Name))
 		if err == nil && state.id == r.turn(ih).Boot {
 			err = errors.New("it has not shut down yet")
 		}
@@ -107,10 +109,10 @@ func (r *rollingReboot) reboot(ih inventory.Host) controlplane.Turn {
 		requested = true
 		return r.requestReboot(ctx, ih)
 	}
-	t.TookEffect, t.Proofs, t.Timeout = []phase.Check{back}, r.inService(ih), r.Timeout
+	t.TookEffect, t.Proofs, t.Timeout = []phase.Check{back}, inService(r.Session, ih), r.Timeout
 	t.Explain = func(ctx context.Context) ([]phase.Change, error) { return r.explainReboot(ctx, ih) }
 	if r.IfNeeded {
-		t.After = []string{"os-upgrade"}
+		t.After = []string{"os-upgrade", "script"}
 	}
 	return t
 }
@@ -124,26 +126,26 @@ func (r *rollingReboot) requestReboot(ctx context.Context, ih inventory.Host) er
 }
 
 // inService returns the checks that a node works, and has told the cluster so since it booted.
-func (r *rollingReboot) inService(ih inventory.Host) []phase.Check {
+func inService(s *session.Session, ih inventory.Host) []phase.Check {
 	if ih.Role == inventory.RoleLoadBalancer {
 		return nil
 	}
 	reported := phase.Check{Name: "the kubelet of " + ih.Name, Run: func(ctx context.Context) error {
-		state, err := r.bootState(ctx, ih)
+		state, err := readBoot(ctx, s.On(ih.Name))
 		if err != nil {
 			return err
 		}
-		client, err := r.AnyAPI(ctx)
+		client, err := s.AnyAPI(ctx)
 		if err != nil {
 			return err
 		}
 		return client.NodeHasBoot(ctx, ih.Name, state.id)
 	}}
-	return []phase.Check{reported, gate.NodeReady(r.Session, ih)}
+	return []phase.Check{reported, gate.NodeReady(s, ih)}
 }
 
 func (r *rollingReboot) explainReboot(ctx context.Context, ih inventory.Host) (changes []phase.Change, err error) {
-	state, err := r.bootState(ctx, ih)
+	state, err := readBoot(ctx, r.On(ih.Name))
 	restart := phase.Change{Kind: phase.ChangeRestart, Name: "the host", Text: state.reason}
 	if isMaster(ih) {
 		d := quorum.Project(r.Etcd.Probe(ctx, etcd.Options{ReadOnly: true}), gate.MemberRestart(ih))

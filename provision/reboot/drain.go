@@ -32,30 +32,30 @@ func (r *rollingReboot) drain(ih inventory.Host) phase.Phase {
 	return p
 }
 
-// stopDue reports whether a host has yet to reboot or to be updated.
+// stopDue reports whether a host has yet to reboot, to be updated or to run the script.
 func (r *rollingReboot) stopDue(ctx context.Context, ih inventory.Host) (bool, error) {
 	if due, err := r.rebootDue(ctx, ih); due || err != nil {
 		return due, err
 	}
 	updates, err := r.updatesDue(ctx, ih)
-	return len(updates) > 0, err
+	return len(updates) > 0 || r.owesScript(*r.turn(ih)), err
 }
 
 func (r *rollingReboot) drainDue(ctx context.Context, ih inventory.Host) (bool, error) {
 	if due, err := r.stopDue(ctx, ih); !due || err != nil || r.StopsOnlyNode() {
 		return false, err
 	}
-	silent, err := r.isSilent(ctx, ih)
+	silent, err := isSilent(ctx, r.Session, ih)
 	return !silent, err
 }
 
 // isSilent reports whether a host's kubelet is stopped, and the cluster has noticed. No evicted pod
 // would end there, and its pods get no traffic any more. The reboot is the repair.
-func (r *rollingReboot) isSilent(ctx context.Context, ih inventory.Host) (bool, error) {
-	if active, err := system.UnitActive(ctx, r.On(ih.Name), "kubelet"); active || err != nil {
+func isSilent(ctx context.Context, s *session.Session, ih inventory.Host) (bool, error) {
+	if active, err := system.UnitActive(ctx, s.On(ih.Name), "kubelet"); active || err != nil {
 		return false, err
 	}
-	client, err := r.AnyAPI(ctx)
+	client, err := s.AnyAPI(ctx)
 	if err != nil {
 		return false, err
 	}

@@ -1,4 +1,5 @@
-// Package reboot reboots hosts one at a time, and installs their distribution's updates on the way.
+// Package reboot reboots hosts one at a time, and installs their distribution's updates on the way. It also
+// has the verbs that split a reboot in two: for one host with maintenance, and for all with shutdown and start.
 package reboot
 
 import (
@@ -27,6 +28,7 @@ type Options struct {
 	Hosts     []string      // names; none means all
 	IfNeeded  bool          // reboot only a host that asks for it, or has a newer kernel
 	OSUpgrade bool          // install the distribution's updates first
+	Script    []byte        // a program that root runs on each host, after the updates; nil for none
 	Window    Window        // when a host's turn may begin
 	Timeout   time.Duration // for a host to come back
 	Drain     kube.DrainOptions
@@ -45,8 +47,9 @@ type rollingReboot struct {
 
 // Workflow reboots the hosts. If a run on the same hosts was interrupted, it finishes that one.
 func Workflow(o Options) session.Workflow {
+	var r *rollingReboot
 	w := node.OnRunningCluster(verb, func(ctx context.Context, k *node.Kit) ([]phase.Stage, error) {
-		r := &rollingReboot{Kit: k, Options: o, drainer: &cordon.Drainer{Session: k.Session, Owner: verb, Options: o.Drain, Workloads: o.Workloads}}
+		r = &rollingReboot{Kit: k, Options: o, drainer: &cordon.Drainer{Session: k.Session, Owner: verb, Options: o.Drain, Workloads: o.Workloads}}
 		if err := r.begin(ctx); err != nil {
 			return nil, err
 		}
@@ -60,7 +63,9 @@ func Workflow(o Options) session.Workflow {
 		if err := s.LeaveOutByName(o.Without); err != nil {
 			return session.Job{}, err
 		}
-		return open(ctx, s)
+		job, err := open(ctx, s)
+		job.KeepsMasters = func() bool { return !slices.ContainsFunc(r.waiting(), isMaster) }
+		return job, err
 	}
 	return w
 }
@@ -85,7 +90,7 @@ func (r *rollingReboot) turnOf(ih inventory.Host) phase.Stage {
 	return phase.Stage{Phases: slices.Concat(
 		when(isNode(ih), r.drain(ih)),
 		r.outOfService(ih),
-		when(isNode(ih), r.verifyPods(ih), r.drainer.Uncordon(ih), r.drainer.AwaitWorkloads(ih.Name)),
+		when(isNode(ih), verifyPods(r.Session, ih), r.drainer.Uncordon(ih), r.drainer.AwaitWorkloads(ih.Name)),
 		[]phase.Phase{r.recordFinished(ih)},
 	)}
 }

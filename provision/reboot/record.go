@@ -30,6 +30,7 @@ type turn struct {
 	Boot     string `json:"boot"` // the host's boot ID when the run began, or before its updates
 	Finished bool   `json:"finished,omitempty"`
 	Updated  bool   `json:"updated,omitempty"` // it was finished with --os-upgrade
+	Script   string `json:"script,omitempty"`  // the SHA-256 of the --script that has succeeded there
 }
 
 // begin resumes the stored run if it has the same hosts. Otherwise it decides on new turns.
@@ -50,7 +51,7 @@ func (r *rollingReboot) begin(ctx context.Context) error {
 		return err
 	}
 	states, err := session.Gather(ctx, r.Session, hosts, func(ctx context.Context, ih inventory.Host, _ host.Host) (bootState, error) {
-		return r.bootState(ctx, ih)
+		return readBoot(ctx, r.On(ih.Name))
 	})
 	r.record = r.decideTurns(stored, named, inventory.HostNames(hosts), states)
 	return err
@@ -71,12 +72,12 @@ func (o Options) decideTurns(stored record, named, hosts []string, states map[st
 		isHost := func(t turn) bool { return t.Host == name }
 		i, earlier := slices.IndexFunc(next.Turns, isHost), slices.IndexFunc(stored.Turns, isHost)
 		switch {
-		case i < 0 && (wanted || o.OSUpgrade || earlier >= 0 && !stored.Turns[earlier].Finished):
+		case i < 0 && (wanted || o.OSUpgrade || o.Script != nil || earlier >= 0 && !stored.Turns[earlier].Finished):
 			next.Turns = append(next.Turns, turn{Host: name, Boot: state.id})
 		case i < 0 || !next.Turns[i].Finished:
-		case o.OSUpgrade && !next.Turns[i].Updated, wanted && state.id == next.Turns[i].Boot:
+		case o.OSUpgrade && !next.Turns[i].Updated, o.owesScript(next.Turns[i]), wanted && state.id == next.Turns[i].Boot:
 			// It keeps its boot ID, so a host that has rebooted does so again only for an update.
-			again := turn{Host: name, Boot: next.Turns[i].Boot}
+			again := turn{Host: name, Boot: next.Turns[i].Boot, Script: next.Turns[i].Script}
 			next.Turns = append(slices.Delete(next.Turns, i, i+1), again)
 		}
 	}

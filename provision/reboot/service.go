@@ -13,6 +13,7 @@ import (
 	"github.com/ha-install/ha-install/provision/phase"
 	"github.com/ha-install/ha-install/provision/podnetwork"
 	"github.com/ha-install/ha-install/provision/quorum"
+	"github.com/ha-install/ha-install/provision/session"
 	"github.com/ha-install/ha-install/templates/timing"
 )
 
@@ -56,6 +57,9 @@ func (r *rollingReboot) outOfService(ih inventory.Host) []phase.Phase {
 	if r.OSUpgrade {
 		turns = append(turns, r.upgradeOS(ih))
 	}
+	if r.Script != nil {
+		turns = append(turns, r.runScript(ih))
+	}
 	return controlplane.Turns(r.Kit, append(turns, r.reboot(ih)), when(r.Cluster.Balances(ih), r.startBalancer(ih))...)
 }
 
@@ -72,10 +76,10 @@ func (r *rollingReboot) startBalancer(ih inventory.Host) phase.Phase {
 }
 
 // verifyPods stops the run at the first host whose new kernel breaks the pod network.
-func (r *rollingReboot) verifyPods(ih inventory.Host) phase.Phase {
-	p := podnetwork.VerifyPods(r.Session)
-	if found := r.Admission(); found.Has(gatekeeper.AddIPv6) || found.Has(gatekeeper.OtherNetworks) { // no reboot gives the pods IPv6
-		p.Gate = []phase.Check{podnetwork.FirstFamilyWorks(r.Session)}
+func verifyPods(s *session.Session, ih inventory.Host) phase.Phase {
+	p := podnetwork.VerifyPods(s)
+	if found := s.Admission(); found.Has(gatekeeper.AddIPv6) || found.Has(gatekeeper.OtherNetworks) { // no reboot gives the pods IPv6
+		p.Gate = []phase.Check{podnetwork.FirstFamilyWorks(s)}
 	}
 	p.Host, p.GateTimeout = ih.Name, timing.RestartTimeout
 	return p

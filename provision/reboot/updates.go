@@ -70,7 +70,7 @@ func (r *rollingReboot) refresh(ih inventory.Host) phase.Phase {
 // discountReboots records the current boot before updates are installed: an earlier reboot, such as
 // a power cut between two runs, does not activate them.
 func (r *rollingReboot) discountReboots(ctx context.Context, ih inventory.Host) error {
-	state, err := r.bootState(ctx, ih)
+	state, err := readBoot(ctx, r.On(ih.Name))
 	if err != nil || state.id == r.turn(ih).Boot {
 		return err
 	}

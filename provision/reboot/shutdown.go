@@ -1,0 +1,246 @@
+package reboot
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/ha-install/ha-install/inventory"
+	"github.com/ha-install/ha-install/provision/certs"
+	"github.com/ha-install/ha-install/provision/controlplane"
+	"github.com/ha-install/ha-install/provision/cordon"
+	"github.com/ha-install/ha-install/provision/failure"
+	"github.com/ha-install/ha-install/provision/gate"
+	"github.com/ha-install/ha-install/provision/host"
+	"github.com/ha-install/ha-install/provision/internal/applied"
+	"github.com/ha-install/ha-install/provision/internal/gatekeeper"
+	"github.com/ha-install/ha-install/provision/internal/unlisted"
+	"github.com/ha-install/ha-install/provision/kube"
+	"github.com/ha-install/ha-install/provision/kubehost"
+	"github.com/ha-install/ha-install/provision/layout"
+	"github.com/ha-install/ha-install/provision/node"
+	"github.com/ha-install/ha-install/provision/phase"
+	"github.com/ha-install/ha-install/provision/quorum"
+	"github.com/ha-install/ha-install/provision/session"
+	"github.com/ha-install/ha-install/provision/snapshot"
+	"github.com/ha-install/ha-install/provision/status"
+	"github.com/ha-install/ha-install/provision/system"
+	"github.com/ha-install/ha-install/templates/timing"
+)
+
+// ShutdownOptions configure Shutdown and Start.
+type ShutdownOptions struct {
+	Without    []string // hosts of any role that do not answer
+	Backup     snapshot.Options
+	PodTimeout time.Duration // for the pods with volumes to end
+	Workloads  cordon.Patience
+	// Timeout is how long AwaitHosts waits.
+	Timeout time.Duration
+}
+
+// wholeCluster is one run of Shutdown or Start.
+type wholeCluster struct {
+	*node.Kit
+	ShutdownOptions
+	drainer *cordon.Drainer
+}
+
+// openCluster includes a host that answers, even if it was named: it would be left running, or unproven.
+func openCluster(s *session.Session, o ShutdownOptions) *wholeCluster {
+	for _, name := range o.Without {
+		if s.Down()[name] != nil {
+			s.GoOnWithout(name, session.ErrLeftOutByName.Error())
+		}
+	}
+	drain := kube.DrainOptions{Timeout: o.PodTimeout}
+	return &wholeCluster{&node.Kit{Session: s}, o, &cordon.Drainer{Session: s, Owner: "shutdown", Options: drain, Workloads: o.Workloads}}
+}
+
+func (c *wholeCluster) requireHosts() error {
+	err := c.RequireAll()
+	if away, is := errors.AsType[*session.UnreachableError](err); is {
+		away.Run = "bring them back, or run the same command with --leave-out " + strings.Join(slices.Sorted(maps.Keys(c.Down())), ",")
+	}
+	return err
+}
+
+// Shutdown backs the cluster up, stops it in a safe order and powers its hosts off. It parks no manifest and
+// disables no unit, so power alone brings the control plane back.
+func Shutdown(o ShutdownOptions) session.Workflow {
+	return session.Workflow{Verb: "shutdown", Open: func(ctx context.Context, s *session.Session) (session.Job, error) {
+		begun, _ := s.Where(ctx, s.Connected(s.Cluster.ControlPlanes()), hasFile(gatekeeper.ShutdownFile)) // the survey reports errors
+		if len(begun) > 0 {                                                                                // the hosts that are off have had their turn
+			o.Without = inventory.HostNames(s.Cluster.Spec.Hosts)
+		}
+		c := openCluster(s, o)
+		var stages []phase.Stage
+		begin := func(ctx context.Context) (err error) {
+			stages, err = c.shutDown(ctx)
+			return err
+		}
+		return session.Job{Begin: begin, Stages: func() []phase.Stage { return stages }}, c.requireHosts()
+	}}
+}
+
+func hasFile(path string) func(context.Context, inventory.Host, host.Host) (bool, error) {
+	return func(ctx context.Context, _ inventory.Host, h host.Host) (bool, error) {
+		seen, err := h.Stat(ctx, path)
+		return len(seen) > 0, err
+	}
+}
+
+func (c *wholeCluster) survey(ctx context.Context) error {
+	if err := c.Survey(ctx); err != nil {
+		return err
+	}
+	if !c.Established {
+		return &failure.ConflictError{What: "there is no cluster on the hosts of the inventory", Why: "no master is marked as part of it", Run: "ha-install status INVENTORY"}
+	}
+	goOnWithoutBare(c.Kit)
+	return nil
+}
+
+func (c *wholeCluster) shutDown(ctx context.Context) (stages []phase.Stage, _ error) {
+	if err := c.survey(ctx); err != nil {
+		return nil, err
+	}
+	masters, resumes := c.Cluster.ControlPlanes(), c.Admission().Has(gatekeeper.Shutdown)
+	if !resumes {
+		stages = []phase.Stage{phase.Chain(c.ready(), c.backUp())}
+	}
+	if _, err := c.AnyAPI(ctx); err == nil || !resumes { // else an earlier run has got past the pods
+		stages = append(stages, phase.Chain(c.recordShutdown(), c.drainer.CordonAll(), c.drainer.StopPodsWithVolumes()))
+	}
+	return append(stages,
+		phase.InParallel(c.Cluster.Workers(), c.powerOffWorker),
+		phase.InParallel(masters, func(ih inventory.Host) phase.Phase { return c.stop("stop-api", ih, "") }),
+		phase.InParallel(masters, func(ih inventory.Host) phase.Phase { return c.stop("stop-etcd", ih, layout.EtcdArgument(ih)) }),
+		phase.InParallel(inventory.DedicatedBalancers(c.Cluster.Spec.Hosts), c.powerOff),
+		phase.InParallel(masters, c.powerOff),
+		phase.One(phase.Announce("report", "the last hosts power off in a few seconds\nto start the cluster, power all hosts on, and run "+gatekeeper.StartCommand, nil)),
+	), nil
+}
+
+// ready only warns of what would trouble the start: the power may be about to fail anyway.
+func (c *wholeCluster) ready() phase.Phase {
+	outlook := func(ctx context.Context, client *kube.Client) error {
+		others, err := unlisted.Read(ctx, client, c.Cluster)
+		if len(others) > 0 {
+			phase.Tell(ctx, fmt.Sprintf("warning: the inventory lacks %s; their pods with volumes are stopped too, but you must power these hosts off", others))
+		}
+		if err := status.RequireEnabledUnits(ctx, c.Session, c.Remaining(c.Cluster.Spec.Hosts)); err != nil {
+			phase.Tell(ctx, "warning: "+err.Error())
+		}
+		phase.Tell(ctx, timeOff(status.CollectCertificates(ctx, c.ConnectedSubset(), 0)))
+		return err
+	}
+	return phase.Phase{Name: "ready", Gate: []phase.Check{
+		gate.QuorumWith(c.Session, quorum.Want{What: "before the shutdown", Learners: quorum.AnyLearners}),
+		{Name: "the Nodes and the certificates", Run: c.WithAPI(outlook)},
+	}}
+}
+
+// timeOff says how long the certificates allow a cluster to stay off.
+func timeOff(report status.Certificates) string {
+	first := map[bool]time.Time{} // by whether it is a CA
+	for _, h := range report.Hosts {
+		for _, c := range h.Certificates {
+			if at, known := first[c.CA]; c.File != certs.KubeletServer && (!known || c.NotAfter.Before(at)) {
+				first[c.CA] = c.NotAfter
+			}
+		}
+	}
+	if len(first) < 2 {
+		return "warning: the certificates could not be read; see ha-install certs check INVENTORY"
+	}
+	return fmt.Sprintf("the certificates allow the cluster to stay off until %s (%d days)\nafter that, the start renews them, until a CA expires on %s",
+		first[false].UTC().Format(time.DateOnly), first[false].Sub(report.At)/(24*time.Hour), first[true].UTC().Format(time.DateOnly))
+}
+
+// backUp precedes the cordons, so that a restore does not bring them back.
+func (c *wholeCluster) backUp() phase.Phase {
+	return phase.Phase{
+		Name: "backup", Explain: phase.Explains(snapshot.Explain(c.Backup)...),
+		Do: func(ctx context.Context) error {
+			_, err := snapshot.TakeInPhase(ctx, c.Session, c.Backup)
+			return err
+		},
+	}
+}
+
+func (c *wholeCluster) recordShutdown() phase.Phase {
+	return phase.Phase{
+		Name: "record",
+		Do: func(ctx context.Context) error {
+			content, err := json.Marshal(applied.Run{At: time.Now().UTC().Truncate(time.Second), By: c.Operation.Operator, Command: c.Operation.Command})
+			if err != nil {
+				return err
+			}
+			return c.Each(ctx, c.Cluster.ControlPlanes(), func(ctx context.Context, _ inventory.Host, h host.Host) error {
+				_, err := h.Upload(ctx, host.File{Path: gatekeeper.ShutdownFile, Mode: 0o600, Content: content})
+				return err
+			})
+		},
+		Explain: explain(phase.ChangeFile, gatekeeper.ShutdownFile, "notes that the cluster waits for its start"),
+	}
+}
+
+// StopScript stops a master's kubelet and components until its next boot.
+//
+//	$1 $2 arguments that identify its etcd and its API server; "" leaves etcd running
+var StopScript = `set -eu
+node= etcd=$1 api=$2 grace=0
+` + controlplane.StopComponentsScript + `trap - EXIT
+`
+
+// stop is no Turn, because all masters stop. No API server outlives the first member, so all logs end alike.
+func (c *wholeCluster) stop(name string, ih inventory.Host, member string) phase.Phase {
+	what := "etcd"
+	if member == "" {
+		what = "kubelet, API server, controller manager, scheduler"
+	}
+	return phase.Phase{
+		Name: name, Host: ih.Name, Explain: explain(phase.ChangeRun, what, "stopped until the next boot"),
+		Do: func(ctx context.Context) error {
+			return kubehost.RunStep(ctx, c.On(ih.Name), name, phase.Sayer(ctx), "sh", "-c", StopScript, "sh", member, layout.APIArgument(ih))
+		},
+	}
+}
+
+// powerOffDelay lets the run finish its journal, and release the lock.
+const powerOffDelay = 5 * time.Second
+
+func (c *wholeCluster) powerOff(ih inventory.Host) phase.Phase {
+	h := c.On(ih.Name)
+	return phase.Phase{
+		Name: "power-off", Host: ih.Name, Explain: explain(phase.ChangeRun, "the host", "POWERS OFF"),
+		Do: func(ctx context.Context) error {
+			delay := timing.LinkOf(ctx).Allow(powerOffDelay, timing.SurveyTrips)
+			timer := []string{"systemd-run", "--quiet", "--collect", fmt.Sprint("--on-active=", int(delay.Seconds())), "--timer-property=AccuracySec=100ms", "systemctl", "poweroff"}
+			if err := system.RunAll(ctx, h, timer); err != nil {
+				return err
+			}
+			_, err := h.Upload(ctx, host.File{Path: ImminentFile, Mode: 0o644, Content: []byte("off\n")})
+			return err
+		},
+	}
+}
+
+// powerOffWorker waits, because the kubelet ends the remaining pods first, and those may need the API.
+func (c *wholeCluster) powerOffWorker(ih inventory.Host) phase.Phase {
+	p := c.powerOff(ih)
+	p.GateTimeout, p.Gate = timing.RestartTimeout, []phase.Check{{Name: ih.Name + " to power off", Every: time.Second, Run: func(ctx context.Context) error {
+		asking, cancel := timing.WithTimeout(ctx, powerOffDelay, timing.ReadTrips)
+		defer cancel()
+		if _, err := c.On(ih.Name).Stat(asking, ImminentFile); err == nil {
+			return errors.New("it still answers")
+		}
+		return ctx.Err()
+	}}}
+	return p
+}
