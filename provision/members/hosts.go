@@ -16,7 +16,7 @@ import (
 // that have not joined yet do not count as remaining.
 func remainingHosts(all *node.Kit, leaving []string, lost ...inventory.Host) *node.Kit {
 	s := all.Only(func(ih inventory.Host) bool {
-		return !slices.Contains(leaving, ih.Name) && all.Facts[ih.Name].Marker.Cluster == all.Cluster.Metadata.Name
+		return !slices.Contains(leaving, ih.Name) && (all.Facts[ih.Name].Marker.Cluster == all.Cluster.Metadata.Name || all.LeftOut()[ih.Name] != nil)
 	}, lost...)
 	return &node.Kit{Session: s, Facts: all.Facts, StartingPoint: all.StartingPoint}
 }
@@ -48,7 +48,7 @@ func FindRemovable(c *inventory.Cluster, name string) (inventory.Host, error) {
 // apply needs the dead hosts removed first.
 func verifyRemaining(k *node.Kit) phase.Phase {
 	p := controlplane.Verify(k)
-	joined, joining := k.SplitByInService(k.Cluster.Nodes())
+	joined, joining := k.SplitByInService(k.Remaining(k.Cluster.Nodes()))
 	if len(joining) == 0 {
 		return p
 	}
@@ -60,4 +60,10 @@ func verifyRemaining(k *node.Kit) phase.Phase {
 	text := "not joined yet: " + strings.Join(inventory.HostNames(joining), ", ") + "; run ha-install apply INVENTORY"
 	p.Gate = append(p.Gate, phase.Announce("joining", text, nil).Gate...)
 	return p
+}
+
+func onlyWorkers(hosts []inventory.Host) func() bool {
+	return func() bool {
+		return !slices.ContainsFunc(hosts, func(ih inventory.Host) bool { return ih.Role != inventory.RoleWorker })
+	}
 }

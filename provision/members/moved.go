@@ -13,25 +13,37 @@ import (
 // HadPeerURLScript prints the etcd manifests with the peer URL $1, also those that an interrupted run has moved aside.
 const HadPeerURLScript = `grep -lsF -e "--initial-advertise-peer-urls=$1" /etc/kubernetes*/manifests/etcd.yaml; exit 0`
 
-// findMoved finds the masters that etcd knows at an earlier address. The host must show that it had
-// that address. Otherwise the member is another machine's, which may only be switched off.
+// findMoved finds the masters that etcd knows at an earlier address. A host that returns must show that it had
+// that address, or be bare. Without that evidence the member may be another machine's, so the old address
+// must be proven dead.
 func (r *replacement) findMoved(ctx context.Context) error {
-	if !slices.ContainsFunc(r.lost, func(l *lostHost) bool { return l.sameName }) {
+	if onlyWorkers(r.Lost)() {
 		return nil
 	}
-	members := r.target.Etcd.Probe(ctx, etcd.Options{ReadOnly: true}).Members
+	view := r.target.Only(func(inventory.Host) bool { return true }, inventory.NotIn(r.target.Cluster, r.Lost)...)
+	members := view.Etcd.Probe(ctx, etcd.Options{ReadOnly: true}).Members
 	for _, l := range r.lost {
 		i := slices.IndexFunc(members, func(m quorum.Member) bool { return m.MovedTo != "" && m.Name == l.Name })
-		if i < 0 || !l.sameName {
+		if i < 0 {
 			continue
 		}
-		manifests, err := r.target.On(l.Name).Query(ctx, "sh", "-c", HadPeerURLScript, "had-peer-url", members[i].PeerURL)
+		old, err := url.Parse(members[i].PeerURL)
 		if err != nil {
 			return err
 		}
-		if old, err := url.Parse(members[i].PeerURL); err == nil && len(manifests) > 0 {
-			l.known.InternalAddress = old.Hostname()
+		if l.sameName {
+			manifests, err := r.target.On(l.Name).Query(ctx, "sh", "-c", HadPeerURLScript, "had-peer-url", members[i].PeerURL)
+			switch {
+			case err != nil:
+				return err
+			case len(manifests) > 0:
+			case r.target.Facts[l.Name].Marker.Cluster == "":
+				l.known.Address, l.unproven = old.Hostname(), true
+			default:
+				continue
+			}
 		}
+		l.known.InternalAddress = old.Hostname()
 	}
 	return nil
 }

@@ -28,7 +28,7 @@ const portProbeInterval = 2 * time.Second // interval between rounds of probes
 func (r *replacement) confirmDead(dead []*lostHost) phase.Phase {
 	search := &livenessProbe{Kit: r.remaining, withoutQuorum: r.noQuorumError, renewed: map[string]time.Time{}}
 	for _, l := range dead {
-		search.lost = append(search.lost, l.Host)
+		search.lost = append(search.lost, l.known)
 	}
 	p := phase.Phase{
 		Name: "dead",

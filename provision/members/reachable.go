@@ -20,7 +20,7 @@ func requireSurvivors(s *session.Session, lost []inventory.Host, newcomers []str
 		return err
 	}
 	dead, workers := slices.Clone(lost), false
-	for _, ih := range s.Cluster.Nodes() {
+	for _, ih := range s.Remaining(s.Cluster.Nodes()) {
 		if s.Down()[ih.Name] != nil && !slices.Contains(newcomers, ih.Name) {
 			dead = append(dead, ih)
 			workers = workers || ih.Role == inventory.RoleWorker

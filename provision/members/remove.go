@@ -14,6 +14,7 @@ import (
 	"github.com/ha-install/ha-install/provision/cordon"
 	"github.com/ha-install/ha-install/provision/etcd"
 	"github.com/ha-install/ha-install/provision/failure"
+	"github.com/ha-install/ha-install/provision/internal/rejoin"
 	"github.com/ha-install/ha-install/provision/kube"
 	"github.com/ha-install/ha-install/provision/layout"
 	"github.com/ha-install/ha-install/provision/node"
@@ -28,10 +29,10 @@ import (
 // idempotent and resumes an interrupted run.
 func Remove(o RemoveOptions) session.Workflow {
 	o.DrainTimeout = cmp.Or(o.DrainTimeout, cordon.DefaultDrainTimeout)
-	return session.Workflow{Verb: "remove", Open: func(_ context.Context, s *session.Session) (session.Job, error) {
+	return session.Workflow{Verb: "remove", Includes: func(ih inventory.Host) bool { return ih.Name == o.Host }, Open: func(_ context.Context, s *session.Session) (session.Job, error) {
 		r := &removal{current: &node.Kit{Session: s}, RemoveOptions: o}
 		leaving := inventory.NotIn(inventory.WithoutHost(s.Cluster, o.Host), s.Cluster.Spec.Hosts)
-		return session.Job{Without: leaving, Begin: r.begin, Stages: r.stages, Inputs: r.current.PlanInputs}, requireSurvivors(s, nil, nil)
+		return session.Job{Without: leaving, KeepsMasters: onlyWorkers(leaving), Begin: r.begin, Stages: r.stages, Inputs: r.current.PlanInputs}, requireSurvivors(s, nil, nil)
 	}}
 }
 
@@ -89,7 +90,7 @@ func (r *removal) probeMembership(ctx context.Context) error {
 // refuseEmptiedMembers refuses while another member's host was reinstalled: the gates after the removal would not pass.
 func (r *removal) refuseEmptiedMembers(v quorum.Verdict) error {
 	var emptied []string
-	for _, ih := range r.current.Cluster.ControlPlanes() {
+	for _, ih := range r.current.Remaining(r.current.Cluster.ControlPlanes()) {
 		if m, _ := v.Find(0, layout.PeerURL(ih)); m.ID != 0 && r.current.Facts[ih.Name].Marker.Cluster == "" {
 			emptied = append(emptied, ih.Name)
 		}
@@ -125,8 +126,7 @@ func (r *removal) stages() []phase.Stage {
 	if r.current.Cluster.Balances(r.leaving) {
 		stages = append(stages, phase.One(balancer.Retire(r.current.Session, r.leaving, balancer.OneVIPHolder(r.remaining))))
 	}
-	return append(stages,
-		balancer.Update(r.remaining, balancer.NewcomersLast(r.remaining.Cluster.Balancers(), r.current.Facts)),
+	return append(append(stages, rejoin.UpdateBalancers(r.remaining)...),
 		phase.One(r.removeMember()),
 		phase.One(r.clean()),
 		phase.One(r.deleteNode()),

@@ -9,6 +9,7 @@ import (
 	"github.com/ha-install/ha-install/provision/balancer"
 	"github.com/ha-install/ha-install/provision/etcd"
 	"github.com/ha-install/ha-install/provision/gate"
+	"github.com/ha-install/ha-install/provision/internal/rejoin"
 	"github.com/ha-install/ha-install/provision/node"
 	"github.com/ha-install/ha-install/provision/phase"
 	"github.com/ha-install/ha-install/provision/quorum"
@@ -64,11 +65,9 @@ func describeQuorumAfter(names string, after quorum.Numbers) string {
 func (r *replacement) reconfigureRemaining() []phase.Stage {
 	before := *r.target.Cluster
 	before.Spec.Hosts = slices.Concat(before.Spec.Hosts, r.Lost)
-	return []phase.Stage{
-		phase.One(node.EnsureSecrets(r.remaining)),
-		balancer.Update(r.remaining, balancer.NewcomersLast(r.remaining.Cluster.Balancers(), r.target.Facts)),
+	return slices.Concat([]phase.Stage{phase.One(node.EnsureSecrets(r.remaining))}, rejoin.UpdateBalancers(r.remaining), []phase.Stage{
 		phase.One(pruneCertSANs(r.remaining, &before)),
 		phase.One(r.recordEnd()),
 		phase.One(verifyRemaining(r.remaining)),
-	}
+	})
 }

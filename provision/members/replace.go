@@ -32,19 +32,22 @@ import (
 // master responds or there is no quorum. The session must reach all hosts of ReplaceTarget or
 // RemoveDeadTarget. It resumes an interrupted run.
 func Replace(o ReplaceOptions) session.Workflow {
-	return session.Workflow{Verb: o.verb(), Open: func(_ context.Context, s *session.Session) (session.Job, error) {
+	return session.Workflow{Verb: o.verb(), Includes: func(ih inventory.Host) bool {
+		return o.reusesName(ih.Name) && slices.Contains(inventory.HostNames(o.Lost), ih.Name)
+	}, Open: func(_ context.Context, s *session.Session) (session.Job, error) {
 		r := &replacement{ReplaceOptions: o, target: &node.Kit{Session: s}}
 		for _, ih := range o.Lost {
 			r.lost = append(r.lost, &lostHost{Host: ih, known: ih, sameName: o.reusesName(ih.Name)})
 		}
 		return session.Job{
-			Without: inventory.NotIn(s.Cluster, o.Lost),
-			Begin:   r.begin,
-			Safe:    func() bool { return true }, // apply.AfterRepair keeps to the limit
-			Stages:  r.removalStages,
-			Then:    r.afterRemoval,
-			Preview: r.previewAfterRemoval,
-			Inputs:  func() (map[string]any, error) { return r.target.PlanInputs() }, // begin replaces target
+			Without:      inventory.NotIn(s.Cluster, o.Lost),
+			Begin:        r.begin,
+			Safe:         func() bool { return true }, // apply.AfterRepair keeps to the limit
+			KeepsMasters: onlyWorkers(o.Lost),
+			Stages:       r.removalStages,
+			Then:         r.afterRemoval,
+			Preview:      r.previewAfterRemoval,
+			Inputs:       func() (map[string]any, error) { return r.target.PlanInputs() }, // begin replaces target
 		}, o.requireHosts(s)
 	}}
 }
@@ -205,6 +208,8 @@ func (r *replacement) removalStages() []phase.Stage {
 	var dead, back, sick []*lostHost
 	for _, l := range r.lost {
 		switch {
+		case l.unproven:
+			back, dead = append(back, l), append(dead, l)
 		case l.sameName:
 			back = append(back, l)
 		case l.member.ID != 0 || l.node:
