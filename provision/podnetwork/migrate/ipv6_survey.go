@@ -11,6 +11,8 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/ha-install/ha-install/inventory"
+	"github.com/ha-install/ha-install/provision/controlplane"
+	"github.com/ha-install/ha-install/provision/etcd"
 	"github.com/ha-install/ha-install/provision/failure"
 	"github.com/ha-install/ha-install/provision/host"
 	"github.com/ha-install/ha-install/provision/internal/repoint"
@@ -20,6 +22,7 @@ import (
 	"github.com/ha-install/ha-install/provision/node"
 	"github.com/ha-install/ha-install/provision/phase"
 	"github.com/ha-install/ha-install/provision/podnetwork"
+	"github.com/ha-install/ha-install/provision/quorum"
 	"github.com/ha-install/ha-install/templates/kubeadm"
 )
 
@@ -51,6 +54,13 @@ func (m *move) surveyFamilies(ctx context.Context, client *kube.Client) (*additi
 		unlisted.Among(list.Items, m.Cluster).Refuse("their flannel would not start without an IPv6 subnet"))
 	if err == nil && a.stage == "" {
 		a.masters, err = a.mastersTurns(ctx)
+	}
+	if n := len(m.Cluster.ControlPlanes()); err == nil && begins && n < controlplane.MinMastersToHarden {
+		// Scripts know this refusal as that of the first master's quorum gate.
+		return nil, &quorum.Error{
+			What: "adding IPv6", Reason: controlplane.TooFewMasters("a restart", n).What, Verdict: m.Etcd.Probe(ctx, etcd.Options{ReadOnly: true}),
+			Run: "join more masters first, with ha-install apply INVENTORY",
+		}
 	}
 	return a, err
 }
