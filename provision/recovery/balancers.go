@@ -2,6 +2,8 @@ package recovery
 
 import (
 	"context"
+	"errors"
+	"io/fs"
 	"slices"
 	"strings"
 
@@ -12,6 +14,7 @@ import (
 	"github.com/ha-install/ha-install/provision/hostfiles"
 	"github.com/ha-install/ha-install/provision/node"
 	"github.com/ha-install/ha-install/provision/phase"
+	"github.com/ha-install/ha-install/provision/state"
 	"github.com/ha-install/ha-install/provision/system"
 	"github.com/ha-install/ha-install/templates"
 )
@@ -82,6 +85,12 @@ func (r backends) dropLostBackends(ih inventory.Host) phase.Phase {
 			h, files, err := r.reducedFiles(ctx, ih)
 			if err != nil {
 				return err
+			}
+			// On a balancer that was reset, preflight would later take the VIP for a stranger's.
+			if _, err := state.ReadMarker(ctx, h); errors.Is(err, fs.ErrNotExist) {
+				if err := node.MarkOwned(r.Kit, ih).Do(ctx); err != nil {
+					return err
+				}
 			}
 			return balancer.InstallFiles(ctx, h, files)
 		},

@@ -43,6 +43,7 @@ func (rc *recovery) findDeposed(ctx context.Context) {
 func (f *recoverFacts) markDeposed(terms map[string]uint64) {
 	for i, m := range f.masters {
 		own, known := terms[m.name]
+		f.masters[i].termKnown = known
 		f.masters[i].deposed = known && slices.ContainsFunc(f.masters, func(other recoveryMaster) bool {
 			return (other.answers || other.readOffline) && other.cluster == m.cluster && terms[other.name] > own
 		})

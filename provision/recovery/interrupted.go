@@ -53,7 +53,7 @@ func (rc *recovery) assessInterrupted(f *recoverFacts) {
 	if serves {
 		f.excluded = gone
 	}
-	f.canRollBack = !served && !rc.newMemberStarted()
+	f.canRollBack = !served && !rc.moved && !rc.newMemberStarted()
 	f.preferRollBack = f.canRollBack && (!swapped || len(gone) > 0)
 }
 

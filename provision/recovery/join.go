@@ -87,5 +87,8 @@ func (rc *recovery) requireBalancers() error {
 // mayGoOn passes an inventory with the endpoint that the cluster is leaving, unless masters must join:
 // they would get only that one. During an interrupted operation, apply.AfterRepair keeps to the limit.
 func (rc *recovery) mayGoOn() bool {
+	if rc.Admission().Has(gatekeeper.OtherAddresses) && !rc.facts.quorum { // no way starts a member whose files have another address
+		return false
+	}
 	return !rc.Admission().Has(gatekeeper.FormerEndpoint) || len(rc.facts.names(func(m recoveryMaster) bool { return m.bare || m.returned })) == 0
 }

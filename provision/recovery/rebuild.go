@@ -37,7 +37,13 @@ func (rc *recovery) rebuild(ctx context.Context, run *phase.Runner) error {
 	if err := r.Begin(ctx); err != nil {
 		return err
 	}
-	return run.Run(ctx, r.Stages())
+	stages := r.Stages()
+	if rc.moved { // migrate addresses ends with both, once the pod network has the new addresses
+		stages = slices.DeleteFunc(stages, func(s phase.Stage) bool {
+			return len(s.Phases) == 1 && (s.Phases[0].Name == "report" || s.Phases[0].Name == "verify-pods")
+		})
+	}
+	return run.Run(ctx, stages)
 }
 
 // participates reports whether a host takes part in the rebuild. A master does if it is

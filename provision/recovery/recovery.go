@@ -8,6 +8,7 @@ import (
 
 	"github.com/ha-install/ha-install/inventory"
 	"github.com/ha-install/ha-install/provision/etcd"
+	"github.com/ha-install/ha-install/provision/internal/gatekeeper"
 	"github.com/ha-install/ha-install/provision/internal/rejoin"
 	"github.com/ha-install/ha-install/provision/node"
 	"github.com/ha-install/ha-install/provision/phase"
@@ -22,14 +23,14 @@ import (
 // unreachable master and balancer is declared lost, and *AliveError if one responds to a
 // probe.
 func Workflow(o Options) session.Workflow {
-	return session.Workflow{Verb: "recover", DuringRestore: true, Open: func(_ context.Context, s *session.Session) (session.Job, error) {
+	return session.Workflow{Verb: "recover", Includes: notWorker, DuringRestore: true, Open: func(_ context.Context, s *session.Session) (session.Job, error) {
 		rc, err := newRecovery(s, o)
 		if err != nil {
 			return session.Job{}, err
 		}
 		// Each step of a recovery changes what the next one finds, so there is no fixed list.
 		return session.Job{
-			Hosts: rc.Session, Begin: rc.assess, Safe: rc.mayGoOn, Then: rc.execute, Preview: rc.preview,
+			Hosts: rc.Session, Begin: rc.begin, Safe: rc.mayGoOn, Then: rc.execute, Preview: rc.preview,
 			Inputs: rc.PlanInputs, Summary: rc.summary,
 		}, nil
 	}}
@@ -54,6 +55,23 @@ func newRecovery(s *session.Session, o Options) (*recovery, error) {
 	here := s.ConnectedSubset()
 	here.ExpectMembers(s.Cluster)
 	return &recovery{Kit: &node.Kit{Session: here}, Options: o, fullInventory: s.Cluster}, nil
+}
+
+func notWorker(ih inventory.Host) bool { return ih.Role != inventory.RoleWorker }
+
+// begin refuses while a master that was stopped on purpose could simply return.
+func (rc *recovery) begin(ctx context.Context) error {
+	found := rc.Admission()
+	for _, ih := range rc.Cluster.ControlPlanes() {
+		if a, out := found.AbsenceOf(ih.Name); out && !a.Runs && found.Note == nil {
+			return found.ShortOfMaster
+		}
+	}
+	rc.moved = found.Has(gatekeeper.AddressChange)
+	if rc.moved && found.Note == nil {
+		return found.Limit.Refusal
+	}
+	return rc.assess(ctx)
 }
 
 // assess probes every member and data directory, and chooses the way.
@@ -85,7 +103,11 @@ func (rc *recovery) assess(ctx context.Context) (err error) {
 	if err := rc.bestBackup(ctx); err != nil {
 		return err
 	}
-	if rc.way, rc.why, err = rc.facts.choose(rc.Way); err != nil {
+	chosen := rc.Way
+	if rc.moved && chosen == WayNone && !rc.facts.interrupted && !rc.facts.quorum {
+		chosen = WaySurvivor
+	}
+	if rc.way, rc.why, err = rc.facts.choose(chosen); err != nil {
 		return err
 	}
 	return rc.checkLost(ctx)
@@ -123,7 +145,7 @@ func (rc *recovery) execute(ctx context.Context, run *phase.Runner) error {
 // startMembers starts the members that are stopped, and reads the data of those that stay
 // silent. Either may change the way.
 func (rc *recovery) startMembers(ctx context.Context, run *phase.Runner) error {
-	if restart := rc.restartUnresponsive(); rc.way == WaySurvivor && len(restart) > 0 {
+	if restart := rc.restartUnresponsive(); rc.way == WaySurvivor && !rc.moved && len(restart) > 0 {
 		if err := run.Run(ctx, restart); err != nil {
 			return err
 		}

@@ -47,6 +47,10 @@ type recovery struct {
 	full          bool               // etcd has quorum but rejects writes (NOSPACE)
 	note          *state.RestoreNote // of the interrupted or latest recovery; nil if none
 	best          backup.Manifest    // of facts.backup
+	// moved means that the masters' files have other addresses than their members, so the old data cannot run again.
+	moved bool
+	// voters is the size of a moved cluster that may lose no acknowledged write, or 0.
+	voters int
 
 	mu          sync.Mutex
 	offline     []offlineSnapshot // offline snapshots of unresponsive members

@@ -3,6 +3,7 @@ package recovery
 import (
 	"cmp"
 	"context"
+	_ "embed"
 	"encoding/json"
 	"fmt"
 	"io"
@@ -33,17 +34,20 @@ const (
 	offlineStatusFile   = offlineDir + "/status.json"
 )
 
+//go:embed program_from_image.sh
+var programFromImage string
+
 // OfflineSnapshotScript snapshots a copy of a host's etcd data, and only reads the original. It
 // stops etcd first and leaves it stopped on success, because later writes would be lost.
 //
-// The copy runs the binary of the running etcd, which otherwise exists only in its image.
+// The copy runs the binary of the running etcd, or else that of its image.
 // It listens on sockets in a root-only directory, so no API server or member can reach it.
 // Its quota is off, or replaying the log could raise an alarm in the snapshot.
 //
 // etcd persists a commit index with the next entry. After a power cut, the last
 // acknowledged writes look uncommitted and would be dropped. So the script marks the
 // copy's whole log committed, which may also apply unacknowledged writes. If that fails,
-// it uses the copy unchanged.
+// it uses the copy unchanged, unless $4 is "whole".
 //
 //	$1 $2 arguments that identify this host's etcd and API server  $3 commitWALScript
 var OfflineSnapshotScript = `set -eu
@@ -59,7 +63,7 @@ if [ "$free" -lt "$need" ]; then echo "/var/lib/etcd has $free KiB free, a copy 
 	cp -- "/proc/$p/exe" program.part
 	mv -f -- program.part program
 done
-if [ ! -x program ]; then echo "no etcd runs here whose program could read the data: see why its kubelet does not start it (journalctl -u kubelet)" >&2; exit 1; fi
+` + programFromImage + `if [ ! -x program ]; then echo "no etcd runs here whose program could read the data: see why its kubelet does not start it (journalctl -u kubelet)" >&2; exit 1; fi
 trap 'systemctl start kubelet.service' EXIT
 systemctl stop kubelet.service
 ends kube-apiserver "$2" KILL
@@ -95,8 +99,8 @@ tries() {
 }
 whole=$3
 if ! tries whole; then
-	echo "what its log does not mark as committed is left out, for that reason"
-	if ! tries marked; then
+	[ "${4:-}" = whole ] || echo "what its log does not mark as committed is left out, for that reason"
+	if [ "${4:-}" = whole ] || ! tries marked; then
 		rm -rf -- data
 		echo "etcd does not open a copy of the data" >&2
 		exit 1
@@ -172,6 +176,9 @@ func (rc *recovery) takeOfflineSnapshots() []phase.Stage {
 func (rc *recovery) takeOfflineSnapshot(ctx context.Context, ih inventory.Host) (offlineSnapshot, error) {
 	h := rc.On(ih.Name)
 	argv := []string{"sh", "-c", OfflineSnapshotScript, "sh", layout.EtcdArgument(ih), layout.APIArgument(ih), commitWALScript}
+	if rc.voters > 0 {
+		argv = append(argv, "whole")
+	}
 	if err := kubehost.RunStep(ctx, h, "recover-read", phase.Sayer(ctx), argv...); err != nil {
 		return offlineSnapshot{}, err
 	}
@@ -191,7 +198,7 @@ func (rc *recovery) takeOfflineSnapshot(ctx context.Context, ih inventory.Host) 
 // bestOfflineSnapshot returns the most recent offline snapshot, or nil if a responding member is at
 // least as advanced. See findDeposed.
 func (rc *recovery) bestOfflineSnapshot() *offlineSnapshot {
-	deposed := rc.facts.names(func(m recoveryMaster) bool { return m.deposed })
+	deposed := rc.facts.names(func(m recoveryMaster) bool { return m.deposed || rc.voters > 1 && !m.termKnown })
 	current := slices.DeleteFunc(slices.Clone(rc.offline), func(d offlineSnapshot) bool { return slices.Contains(deposed, d.host) })
 	if len(current) == 0 {
 		return nil
@@ -209,7 +216,7 @@ func (rc *recovery) bestOfflineSnapshot() *offlineSnapshot {
 func (rc *recovery) backupFromOffline(ctx context.Context, d offlineSnapshot) (snapshot.Result, error) {
 	return snapshot.ImportInPhase(ctx, rc.Session, rc.Backup.BeforeRepair(), snapshot.Offline{
 		Host: d.host, Size: d.size, Cluster: d.cluster, Member: d.member, EtcdVersion: d.version,
-		Verdict: rc.verdict,
+		Verdict: rc.verdict, Whole: rc.voters > 0,
 		Download: func(ctx context.Context, w io.Writer) error {
 			_, err := rc.On(d.host).Run(ctx, host.Command{Argv: []string{"sh", "-c", FetchScript, "sh", offlineSnapshotFile}, Stdout: w})
 			return err

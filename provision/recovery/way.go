@@ -39,6 +39,7 @@ type recoveryMaster struct {
 	answers     bool            // its etcd answers
 	readOffline bool            // it has an offline snapshot instead
 	deposed     bool            // another master's log is more recent, whatever its revision
+	termKnown   bool            // of the last entry in its log
 	revision    int64           // from etcd or the offline snapshot
 	cluster     quorum.MemberID // etcd cluster ID
 	// damage is why etcd crashes with this data, or "". lastWords is how it says so.

@@ -1,0 +1,202 @@
+package addresses
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"net/netip"
+	"slices"
+	"strings"
+
+	corev1 "k8s.io/api/core/v1"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+
+	"github.com/ha-install/ha-install/inventory"
+	"github.com/ha-install/ha-install/provision/balancer"
+	"github.com/ha-install/ha-install/provision/etcd"
+	"github.com/ha-install/ha-install/provision/host"
+	"github.com/ha-install/ha-install/provision/internal/gatekeeper"
+	"github.com/ha-install/ha-install/provision/internal/hold"
+	"github.com/ha-install/ha-install/provision/internal/repoint"
+	"github.com/ha-install/ha-install/provision/internal/workload"
+	"github.com/ha-install/ha-install/provision/kube"
+	"github.com/ha-install/ha-install/provision/layout"
+	"github.com/ha-install/ha-install/provision/node"
+	"github.com/ha-install/ha-install/provision/phase"
+	"github.com/ha-install/ha-install/provision/podnetwork"
+	"github.com/ha-install/ha-install/provision/session"
+	"github.com/ha-install/ha-install/provision/state"
+	"github.com/ha-install/ha-install/provision/system"
+	"github.com/ha-install/ha-install/templates/timing"
+)
+
+func (c *change) record() phase.Phase {
+	r := record{Former: map[string][]netip.Addr{}}
+	for _, ih := range c.where(movedHost.due) {
+		r.Former[ih.Name] = c.hosts[ih.Name].former
+	}
+	return phase.Phase{
+		Name: "record", Explain: phase.Explains(phase.Change{Kind: phase.ChangeFile, Name: gatekeeper.AddressChangeFile, Text: "has the old addresses, so that the same command resumes"}),
+		Do: func(ctx context.Context) error {
+			content, err := json.Marshal(r)
+			if err != nil {
+				return err
+			}
+			return c.Each(ctx, c.Cluster.ControlPlanes(), func(ctx context.Context, _ inventory.Host, h host.Host) error {
+				_, err := h.Upload(ctx, host.File{Path: gatekeeper.AddressChangeFile, Mode: 0o600, Content: content})
+				return err
+			})
+		},
+	}
+}
+
+func (c *change) forget() phase.Phase {
+	return phase.Phase{
+		Name: "tidy", Explain: phase.Explains(phase.Change{Kind: phase.ChangeClean, Name: gatekeeper.AddressChangeFile}),
+		Do: func(ctx context.Context) error {
+			return c.whole.Each(ctx, c.Cluster.ControlPlanes(), func(ctx context.Context, _ inventory.Host, h host.Host) error {
+				return system.RunAll(ctx, h, []string{"rm", "-f", gatekeeper.AddressChangeFile})
+			})
+		},
+	}
+}
+
+// stop spares a host that an interrupted run has already brought back.
+func (c *change) stop(ih inventory.Host) phase.Phase {
+	h := c.hosts[ih.Name]
+	p := hold.Now(c.Session, h.running())
+	if c.rebuild == nil && !h.stale {
+		p.Done = func(context.Context) (bool, error) { return true, nil }
+	}
+	return p
+}
+
+func (c *change) start(ih inventory.Host) phase.Phase {
+	return hold.Release(c.Session, ih, hold.Kubelet)
+}
+
+func updateMember(k *node.Kit, ih inventory.Host) phase.Phase {
+	return phase.Phase{
+		Name: "update-member", Host: ih.Name,
+		Do: func(ctx context.Context) error {
+			ctx, cancel := timing.WithTimeout(ctx, etcd.PreGateBudget, timing.SurveyTrips)
+			defer cancel()
+			return k.Etcd.SetPeerURL(ctx, ih.Name, layout.PeerURL(ih))
+		},
+		Explain: phase.Explains(phase.Change{Kind: phase.ChangeMembership, Name: ih.Name, Text: "keeps its ID and its data, at " + layout.PeerURL(ih)}),
+	}
+}
+
+// balancers updates the running ones first. Until the VIP's holder advertises to a new address, a keepalived
+// there would take the VIP too.
+func (c *change) balancers(k *node.Kit, stopped []inventory.Host) phase.Stage {
+	var running, held, last []phase.Phase
+	update := balancer.Update(k, k.Cluster.Balancers())
+	if e := k.EndpointChange(); e != nil && e.Stage == state.EndpointMoving { // the files also bring its new VIP
+		update = phase.Stage{}
+		for _, stage := range balancer.Stages(k) {
+			update.Phases = append(update.Phases, stage.Phases...)
+		}
+	}
+	for _, p := range update.Phases {
+		if ih, _ := c.Cluster.HostByName(p.Host); p.Name == "balancer" && hold.HasKeepalived(c.Cluster, ih) && slices.Contains(inventory.HostNames(stopped), p.Host) {
+			start := hold.Release(k.Session, ih, hold.Keepalived)
+			start.Gate, p.Gate = p.Gate, nil
+			held = append(held, p, start)
+		} else if p.Name == "retire" || p.Name == "forget" { // the old holders go when their heirs run, and perhaps before any API server does
+			p.Gate = nil
+			last = append(last, p)
+		} else {
+			running = append(running, p)
+		}
+	}
+	if len(held) == 0 {
+		return update
+	}
+	return phase.Chain(slices.Concat(running, held, last)...)
+}
+
+func prove(k *node.Kit, ih inventory.Host) phase.Phase {
+	p := phase.Phase{Name: "prove", Host: ih.Name, Gate: hold.Serves(k.Session, ih), GateTimeout: timing.RestartTimeout}
+	if k.Cluster.Balances(ih) {
+		p.Gate = append(p.Gate, balancer.OneVIPHolder(k))
+	}
+	return p
+}
+
+// podNetwork restarts the cluster's own pods that use the network of these hosts. They take their address from
+// the Node when they start, so that must have the new one first.
+func podNetwork(k *node.Kit, hosts []inventory.Host) []phase.Stage {
+	nodes := slices.DeleteFunc(slices.Clone(hosts), func(ih inventory.Host) bool { return ih.Role == inventory.RoleLoadBalancer })
+	if len(nodes) == 0 {
+		return nil
+	}
+	names, agents := inventory.HostNames(nodes), podnetwork.AfterRestore(k.Session)
+	restart := phase.Phase{
+		Name: "restart-pods",
+		Do: func(ctx context.Context) (err error) {
+			for _, namespace := range repoint.Namespaces {
+				err = errors.Join(err, podnetwork.DeletePods(ctx, k.Session, namespace, func(p corev1.Pod) bool { return usesHostNetwork(p, names) }))
+			}
+			return err
+		},
+		Explain: phase.Explains(phase.Change{Kind: phase.ChangeRestart, Name: "kube-proxy and the pod network", Text: "on " + strings.Join(names, ", ")}),
+	}
+	pins := podnetwork.PinIPv6(k.Session)
+	if migratesNetwork(k.Session) {
+		pins, agents = nil, nil
+	}
+	for i := range pins {
+		pins[i].After, pins[i].Foresee = []string{"restart-pods"}, nil
+	}
+	return []phase.Stage{k.InParallel(nodes, nodeHasAddress), phase.Chain(slices.Concat([]phase.Phase{restart}, pins, agents)...)}
+}
+
+// verifyPods leaves the pod network to an interrupted migrate network.
+func (c *change) verifyPods(s *session.Session) phase.Phase {
+	p := podnetwork.VerifyPods(s)
+	p.Gate, p.GateTimeout = append([]phase.Check{daemonsRun(s, inventory.HostNames(c.where(movedHost.due)))}, p.Gate...), timing.RestartTimeout
+	if migratesNetwork(s) {
+		p.Gate = nil
+	}
+	return p
+}
+
+func migratesNetwork(s *session.Session) bool {
+	return s.Admission().Has(gatekeeper.AddIPv6) || s.Admission().Has(gatekeeper.MoveToCilium)
+}
+
+// daemonsRun keeps the proof of the pod network from passing through pods that are about to end.
+func daemonsRun(s *session.Session, nodes []string) phase.Check {
+	return phase.Check{Name: "the restarted pods", Run: s.WithAPI(func(ctx context.Context, client *kube.Client) error {
+		for _, namespace := range repoint.Namespaces {
+			list, err := client.CoreV1().Pods(namespace).List(ctx, metav1.ListOptions{})
+			if err != nil {
+				return err
+			}
+			for _, p := range list.Items {
+				if usesHostNetwork(p, nodes) && !workload.Ready(&p) {
+					return fmt.Errorf("%s/%s on %s is not ready", p.Namespace, p.Name, p.Spec.NodeName)
+				}
+			}
+		}
+		return nil
+	})}
+}
+
+func usesHostNetwork(p corev1.Pod, nodes []string) bool {
+	owner := metav1.GetControllerOf(&p)
+	return p.Spec.HostNetwork && owner != nil && owner.Kind == "DaemonSet" && slices.Contains(nodes, p.Spec.NodeName)
+}
+
+func nodeHasAddress(k *node.Kit, ih inventory.Host) phase.Phase {
+	has := phase.Check{Name: "Node " + ih.Name + " to have its new address", Run: k.WithAPI(func(ctx context.Context, client *kube.Client) error {
+		n, err := client.CoreV1().Nodes().Get(ctx, ih.Name, metav1.GetOptions{})
+		if err == nil && !slices.Contains(n.Status.Addresses, corev1.NodeAddress{Type: corev1.NodeInternalIP, Address: ih.IP().String()}) {
+			return fmt.Errorf("it has %v", n.Status.Addresses)
+		}
+		return err
+	})}
+	return phase.Phase{Name: "node", Host: ih.Name, Gate: []phase.Check{has}, GateTimeout: timing.RestartTimeout}
+}
