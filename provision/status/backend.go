@@ -21,6 +21,7 @@ func (c *evaluation) checkBackend(h HostStatus) {
 	}
 	for _, server := range h.Backend.Servers {
 		switch {
+		case c.outOfService(server.Name):
 		case !c.isMaster(server.Name):
 			c.problem("%s: backend %s is not a master in the inventory, and is %s; `ha-install apply INVENTORY` removes it",
 				h.Name, server.Name, server)

@@ -96,13 +96,14 @@ func (c *evaluation) causes() []Cause {
 		c.nodeCauses(),
 	)
 	if len(c.st.Running) == 0 {
-		all = awayFirst(all)
+		all = awayFirst(rebootLast(all))
 	}
 	sure := slices.DeleteFunc(slices.Clone(all), func(c Cause) bool { return c.vague })
 	vague := slices.DeleteFunc(all, func(c Cause) bool { return !c.vague })
 	if len(sure) == 0 { // the network's symptoms follow from nearly any other fault
 		sure = c.networkCauses()
 	}
+	sure = c.withPlannedWork(sure)
 	if len(sure)+len(vague) == 0 {
 		sure = c.podNetworkCauses()
 	}
@@ -113,7 +114,7 @@ func (c *evaluation) causes() []Cause {
 }
 
 // needThreeMasters are the interrupted operations that cannot go on with two.
-var needThreeMasters = []gatekeeper.State{gatekeeper.Upgrade, gatekeeper.CAFinish, gatekeeper.Reboot}
+var needThreeMasters = []gatekeeper.State{gatekeeper.Upgrade, gatekeeper.CAFinish, gatekeeper.AddIPv6, gatekeeper.Reboot}
 
 // masterCauses begin with the runs of ha-install, which stop components on purpose.
 func (c *evaluation) masterCauses() (all []Cause) {
@@ -131,6 +132,15 @@ func (c *evaluation) masterCauses() (all []Cause) {
 		return append(c.redundancyCauses(), c.interruptedCause()...)
 	}
 	return append(c.interruptedCause(), masters...)
+}
+
+// rebootLast puts what apply repairs before an interrupted reboot, whose gates would stop at it.
+func rebootLast(causes []Cause) []Cause {
+	at := slices.IndexFunc(causes, func(c Cause) bool { return strings.HasPrefix(c.Command, "ha-install reboot INVENTORY") })
+	if at < 0 || !slices.ContainsFunc(causes, func(c Cause) bool { return c.Command == applyCommand && !c.vague }) {
+		return causes
+	}
+	return slices.Concat(causes[:at], causes[at+1:], causes[at:at+1])
 }
 
 // awayFirst puts the hosts that do not answer before the first cause whose command would need them.
@@ -152,7 +162,7 @@ func lostFirst(causes []Cause) []Cause {
 }
 
 func (st *Status) member(host string) (quorum.Member, bool) {
-	i := slices.IndexFunc(st.Quorum.Members, func(m quorum.Member) bool { return m.Host == host })
+	i := slices.IndexFunc(st.Quorum.Members, func(m quorum.Member) bool { return m.Host == host || m.MovedTo != "" && m.Name == host })
 	if i < 0 {
 		return quorum.Member{}, false
 	}
@@ -170,6 +180,7 @@ func (c *evaluation) memberCauses() (all []Cause) {
 		cause := Cause{Host: m.Host, Component: "etcd"}
 		corrupt := slices.Contains(v.Alarms, quorum.Alarm{Member: m.ID, Kind: quorum.KindCorrupt})
 		switch {
+		case m.MovedTo != "" && slices.ContainsFunc(c.st.Hosts, func(h HostStatus) bool { return h.Name == m.Name && (h.SSH != OK || h.isBare()) }) && !m.Healthy: // the host's own cause leads on
 		case m.Ghost:
 			cause.Kind, cause.Text = "member-unlisted", m.GhostText()
 			note := "Add its host to the inventory. To drop the host, then run: ha-install remove INVENTORY HOST"
@@ -220,7 +231,7 @@ func (c *evaluation) hasAlarm(kind string) bool {
 // nodeCauses are the faults of Nodes whose hosts work.
 func (c *evaluation) nodeCauses() (all []Cause) {
 	for _, h := range c.st.Hosts {
-		if h.SSH != OK {
+		if h.SSH != OK || c.outOfService(h.Name) {
 			continue
 		}
 		cause := func(kind, text string) Cause { return Cause{Kind: kind, Host: h.Name, Text: h.Name + ": " + text} }
@@ -308,12 +319,13 @@ func (c *evaluation) podNetworkCauses() []Cause {
 }
 
 func (c *evaluation) backendCauses(h HostStatus) []Cause {
-	if h.Backend == nil || h.LocalBalancer {
+	if h.Backend == nil || h.LocalBalancer || c.outOfService(h.Name) {
 		return nil
 	}
 	cause := Cause{Kind: "backend", Host: h.Name, Component: "haproxy"}
 	for _, s := range h.Backend.Servers {
 		switch {
+		case c.outOfService(s.Name):
 		case !c.isMaster(s.Name):
 			cause.Text = fmt.Sprintf("%s: HAProxy has the backend %s, which the inventory lacks", h.Name, s.Name)
 			return []Cause{cause.fixedBy(applyCommand)}

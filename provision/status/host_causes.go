@@ -14,6 +14,7 @@ import (
 	"github.com/ha-install/ha-install/inventory"
 	"github.com/ha-install/ha-install/provision/host"
 	"github.com/ha-install/ha-install/provision/internal/diagnose"
+	"github.com/ha-install/ha-install/provision/internal/gatekeeper"
 	"github.com/ha-install/ha-install/provision/kubehost"
 	"github.com/ha-install/ha-install/provision/layout"
 	"github.com/ha-install/ha-install/provision/quorum"
@@ -28,7 +29,7 @@ func shellWord(s string) string { return host.Quote([]string{s}) }
 
 func (c *evaluation) hostCauses(role inventory.Role) (all []Cause) {
 	for _, h := range c.st.Hosts {
-		if h.Role == role {
+		if h.Role == role && !c.outOfService(h.Name) {
 			all = append(all, hostDiagnosis{c, h}.causes()...)
 		}
 	}
@@ -52,6 +53,9 @@ func (d hostDiagnosis) causes() []Cause {
 	}
 	if d.h.isBare() {
 		return []Cause{d.bare()}
+	}
+	if was := d.h.nodeFacts.otherAddress; was != "" {
+		return []Cause{d.cause(string(diagnose.AddressGone), "its Node has the address "+was+", and the inventory says "+d.h.address).fixedBy(gatekeeper.AddressesCommand)}
 	}
 	if strings.Contains(d.h.Kubelet+d.h.APIServer, host.TunnelsForbidden) {
 		return []Cause{d.tunnelsForbidden()}
@@ -78,6 +82,9 @@ func (h HostStatus) isBare() bool {
 func (d hostDiagnosis) bare() Cause {
 	if m, _ := d.st.member(d.h.Name); m.Role == quorum.Voter && m.ID != 0 {
 		return d.rebuildMember(d.cause("data-missing", "it has lost its files, as after a reinstall, but etcd still counts it as a member"))
+	}
+	if !d.st.Quorum.State.HasQuorum() && slices.ContainsFunc(d.st.Hosts, func(h HostStatus) bool { return h.files.Marker.Established && !h.isBare() }) {
+		return d.cause("not-installed", "it has no files of the cluster, and cannot join without quorum").fixedBy("ha-install recover INVENTORY")
 	}
 	return d.cause("not-installed", "it has not joined the cluster").fixedBy(applyCommand)
 }
@@ -213,7 +220,10 @@ func (d hostDiagnosis) explain(component diagnose.Component, symptom string) (Ca
 // kubelet of a host that may have to join first.
 func (d hostDiagnosis) stopped(unit diagnose.Component) Cause {
 	cause := d.cause("stopped", string(unit)+" is stopped")
-	if unit == diagnose.Keepalived || unit == diagnose.Kubelet && d.h.Node == nodeMissing {
+	if m, _ := d.st.member(d.h.Name); unit == diagnose.Kubelet && m.State == quorum.MemberAbsent && d.h.files.Marker.Established && d.st.Quorum.State.HasQuorum() {
+		return d.rejoin(d.cause(string(diagnose.Removed), "it is stopped, and not a member of etcd"))
+	}
+	if unit == diagnose.Keepalived || unit == diagnose.Kubelet && (d.h.Node == nodeMissing || d.h.files.NoNode) {
 		return cause.fixedBy(applyCommand)
 	}
 	return cause.fixedBy("systemctl enable --now " + string(unit)).onHost()
@@ -282,6 +292,8 @@ func (d hostDiagnosis) remedy(cause Cause, f diagnose.Finding) Cause {
 				noting("First make sure that you can do without " + p.Name + ", and that it does not start again.")
 		}
 		return cause.shownBy("ss -ltnp", "Stop the program that has the port.").onHost()
+	case diagnose.AddressGone:
+		return cause.fixedBy(gatekeeper.AddressesCommand).noting("First write its new address into the inventory.")
 	case diagnose.Swap:
 		return cause.fixedBy("swapoff -a && systemctl mask swap.target").onHost().
 			noting("Preflight names anything else that turns swap on at the next boot.")

@@ -34,7 +34,7 @@ func (f sharedFault) String() string {
 // localFaults returns each fault once, with the nodes that have it.
 func (c *evaluation) localFaults() (all []sharedFault) {
 	for _, h := range c.st.Hosts {
-		if !h.LocalBalancer || h.Backend == nil {
+		if !h.LocalBalancer || h.Backend == nil || c.outOfService(h.Name) {
 			continue
 		}
 		for _, f := range c.faultsOf(*h.Backend) {
@@ -56,7 +56,7 @@ func (c *evaluation) faultsOf(v haproxy.View) (all []localFault) {
 		}
 	}
 	for _, master := range c.st.Hosts {
-		if master.Role != inventory.RoleControlPlane {
+		if master.Role != inventory.RoleControlPlane || c.outOfService(master.Name) {
 			continue
 		}
 		f := localFault{master: master.Name, stale: true}
@@ -105,7 +105,7 @@ func (c *evaluation) staleBalancerCauses() []Cause {
 		}
 	}
 	for _, h := range c.st.Hosts {
-		if h.LocalBalancer && h.Units["haproxy"] == OK && h.BackendErr != "" && h.BackendErr != noAnswerInTime {
+		if h.LocalBalancer && !c.outOfService(h.Name) && h.Units["haproxy"] == OK && h.BackendErr != "" && h.BackendErr != noAnswerInTime {
 			return []Cause{Cause{Kind: "backend", Host: h.Name, Component: "haproxy", Text: h.Name + ": HAProxy runs, but not as the local balancer"}.fixedBy(applyCommand)}
 		}
 	}

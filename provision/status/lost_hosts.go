@@ -12,7 +12,7 @@ import (
 // unreachable gives every host that does not answer the same way out, since a command needs all hosts
 // that it is not told about.
 func (d hostDiagnosis) unreachable() Cause {
-	note := "Power it on, or restore its SSH access."
+	note := "Power it on, or restore its SSH access. If it has a new address, write that into the inventory and run migrate addresses."
 	if !d.st.Quorum.State.HasQuorum() && d.h.Role == inventory.RoleControlPlane {
 		note += " Nothing is lost if it was only off."
 	}

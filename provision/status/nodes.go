@@ -9,6 +9,7 @@ import (
 
 	"github.com/ha-install/ha-install/inventory"
 	"github.com/ha-install/ha-install/provision/internal/diagnose"
+	"github.com/ha-install/ha-install/provision/internal/gatekeeper"
 	"github.com/ha-install/ha-install/provision/internal/unlisted"
 	"github.com/ha-install/ha-install/provision/kube"
 	"github.com/ha-install/ha-install/provision/node"
@@ -25,6 +26,7 @@ const controlPlaneRole = "node-role.kubernetes.io/control-plane" // the key of t
 // nodeFacts is what a Node says beyond being ready.
 type nodeFacts struct {
 	lacksRole, lacksTaint, lacksNetwork, cordoned bool
+	otherAddress                                  string // its internal address, if that is not the inventory's
 }
 
 // troubleConditions are bad when they are true. Under the first three the kubelet evicts pods, or
@@ -58,6 +60,10 @@ func compareNodes(st *Status, c *inventory.Cluster, nodes []corev1.Node) {
 			lacksTaint:   wantsControlPlaneTaint(c, ih) && !slices.ContainsFunc(n.Spec.Taints, func(t corev1.Taint) bool { return t.Key == controlPlaneRole }),
 			lacksNetwork: kube.LacksNetwork(n) && c.Spec.Network.CNI.Managed(),
 			cordoned:     n.Spec.Unschedulable,
+		}
+		i := slices.IndexFunc(n.Status.Addresses, func(a corev1.NodeAddress) bool { return a.Type == corev1.NodeInternalIP })
+		if i >= 0 && n.Status.Addresses[i].Address != ih.IP().String() && !c.IsAdopted() { // an adopted kubelet may choose its own
+			h.nodeFacts.otherAddress = n.Status.Addresses[i].Address
 		}
 	}
 }
@@ -95,7 +101,10 @@ func (c *evaluation) node(h HostStatus) {
 	for _, cond := range h.Conditions {
 		c.problem("%s: node: %s", h.Name, cond)
 	}
-	if h.nodeFacts.cordoned && len(c.st.Running) == 0 {
+	if was := h.nodeFacts.otherAddress; was != "" {
+		c.problem("%s: node: it has the address %s, and the inventory says %s", h.Name, was, h.address)
+	}
+	if h.nodeFacts.cordoned && len(c.st.Running) == 0 && !c.st.found.Has(gatekeeper.Shutdown) {
 		c.warn("%s: node: it is cordoned, and gets no new pods; if that is not meant, run kubectl uncordon %s", h.Name, h.Name)
 	}
 }

@@ -31,6 +31,9 @@ func (st *Status) Evaluate() {
 	c := evaluation{st: st, problems: []string{}, warnings: append([]string{}, st.Quorum.Warnings...), crossed: append([]quorum.Crossing{}, st.Quorum.Crossed...)}
 	masters := 0
 	for _, h := range st.Hosts {
+		if c.outOfService(h.Name) {
+			continue
+		}
 		c.host(h)
 		if h.Role == inventory.RoleControlPlane {
 			masters++

@@ -66,7 +66,7 @@ const apiServerRunLimit = 3 * 365 * 24 * time.Hour
 func (c *evaluation) renewals() {
 	var kubelets []string
 	for _, h := range c.st.Hosts {
-		if r := h.Renewal; r != nil {
+		if r := h.Renewal; r != nil && !c.outOfService(h.Name) {
 			if r.Trouble = renewalTrouble(h, c.st.lifetime, c.st.At); r.Trouble != "" {
 				c.warn("%s: automatic renewal of certificates: %s", h.Name, r.Trouble)
 			}

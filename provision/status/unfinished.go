@@ -28,8 +28,11 @@ func (st *Status) find(c *inventory.Cluster, r gatekeeper.Reading) gatekeeper.Fo
 	return gatekeeper.Find(c, r)
 }
 
-// harmful are the states that a cluster does not pass in: verbs refuse, or pods are without their policies.
-var harmful = []gatekeeper.State{gatekeeper.Restore, gatekeeper.MoveToCilium, gatekeeper.OtherEndpoint}
+// harmful are the states that a cluster does not pass in: verbs refuse, hosts do no work, or pods are without their policies.
+var harmful = []gatekeeper.State{
+	gatekeeper.Restore, gatekeeper.MoveToCilium, gatekeeper.OtherEndpoint,
+	gatekeeper.OtherAddresses, gatekeeper.AddressChange, gatekeeper.Shutdown, gatekeeper.MasterOut, gatekeeper.HostOut,
+}
 
 // unfinished reports what the gatekeeper has found. A superseded inventory comes first, since it may
 // explain the rest.
@@ -56,6 +59,9 @@ func (c *evaluation) inventoryCauses() []Cause {
 	if old := c.st.Superseded; old != nil {
 		text, _, _ := strings.Cut(old.String(), ". "+applied.PrintCommand)
 		return []Cause{Cause{Kind: "inventory-superseded", Text: text}.shownBy(applied.PrintCommand, use+" The commands below would take the cluster back.")}
+	}
+	if c.addressCause() != nil { // the endpoint may move with the hosts
+		return nil
 	}
 	for _, f := range c.st.found.Findings {
 		if f.State == gatekeeper.OtherEndpoint || f.State == gatekeeper.FormerEndpoint {

@@ -1,0 +1,97 @@
+package status
+
+import (
+	"slices"
+	"strings"
+
+	"github.com/ha-install/ha-install/inventory"
+	"github.com/ha-install/ha-install/provision/host"
+	"github.com/ha-install/ha-install/provision/internal/diagnose"
+	"github.com/ha-install/ha-install/provision/internal/gatekeeper"
+)
+
+func (c *evaluation) outOfService(name string) bool {
+	_, out := c.st.found.AbsenceOf(name)
+	return out
+}
+
+// withPlannedWork adds what an operator did to the machines: new addresses, a shutdown or maintenance.
+func (c *evaluation) withPlannedWork(faults []Cause) []Cause {
+	if len(c.st.Running) > 0 {
+		return faults
+	}
+	if moved := c.addressCause(); moved != nil { // nearly every other symptom follows from it
+		return append(moved, slices.DeleteFunc(faults, func(f Cause) bool { return f.Kind != "host-unreachable" || c.keyMoved(f.Host) })...)
+	}
+	var first, last []Cause
+	for _, h := range c.st.Hosts {
+		a, out := c.st.found.AbsenceOf(h.Name)
+		if !out {
+			continue
+		}
+		const afterwards = "Run that when the work is done."
+		cause := Cause{Kind: "out-of-service", Host: h.Name, Text: a.String(), Command: a.Command(), Fixes: h.SSH == OK, Note: afterwards}
+		if h.SSH != OK {
+			cause.Note += " " + hostDiagnosis{c, h}.unreachable().Note
+		}
+		if c.precedesRepairs(h, a) {
+			first = append(first, cause)
+		} else {
+			last = append(last, cause)
+		}
+	}
+	return slices.Concat(c.silenceCause(), first, faults, last)
+}
+
+// precedesRepairs reports whether other commands wait for a master that is out of service.
+func (c *evaluation) precedesRepairs(h HostStatus, a gatekeeper.Absence) bool {
+	rebuilds := c.st.found.Has(gatekeeper.Restore) || c.st.found.Has(gatekeeper.Reset)
+	return h.Role == inventory.RoleControlPlane && (h.SSH != OK || !rebuilds && (!a.Runs || c.st.Quorum.State.HasQuorum()))
+}
+
+func (c *evaluation) keyMoved(name string) bool {
+	return slices.ContainsFunc(c.st.Hosts, func(h HostStatus) bool { return h.Name == name && strings.Contains(h.SSH, host.KnownElsewhere) })
+}
+
+// addressCause recognizes an inventory that has the hosts' new addresses.
+func (c *evaluation) addressCause() []Cause {
+	cause := Cause{Kind: string(diagnose.AddressGone)}
+	if moved := slices.DeleteFunc(c.away(inventory.RoleControlPlane, inventory.RoleLoadBalancer, inventory.RoleWorker), func(name string) bool { return !c.keyMoved(name) }); len(moved) > 0 {
+		cause.Text = strings.Join(moved, ", ") + ": the host key " + host.KnownElsewhere
+		return []Cause{cause.shownBy("ha-install migrate addresses --plan --from OLD_INVENTORY INVENTORY", "If the hosts have moved, that verifies their keys against the old addresses. Otherwise correct the inventory.")}
+	}
+	for _, f := range c.st.found.Findings {
+		if f.State == gatekeeper.OtherAddresses || f.State == gatekeeper.AddressChange {
+			cause.Text, _, _ = strings.Cut(f.Text, "; run ")
+			return []Cause{cause.fixedBy(gatekeeper.AddressesCommand)}
+		}
+	}
+	return nil
+}
+
+// halfShutDown reports whether a master's kubelet is stopped. No repair works until it runs again.
+func (c *evaluation) halfShutDown() bool {
+	return !c.st.found.Has(gatekeeper.Restore) && !c.st.found.Has(gatekeeper.Reset) && slices.ContainsFunc(c.st.Hosts, func(h HostStatus) bool {
+		return h.SSH == OK && h.files.Marker.Established && !h.files.NoNode && h.Kubelet != OK && !c.outOfService(h.Name)
+	})
+}
+
+// silenceCause explains hosts that do not answer by a shutdown. Without any answer, nothing tells that from a move.
+func (c *evaluation) silenceCause() []Cause {
+	switch away := c.away(inventory.RoleControlPlane, inventory.RoleLoadBalancer, inventory.RoleWorker); {
+	case c.st.found.Has(gatekeeper.Shutdown) && c.halfShutDown():
+		command := gatekeeper.StartCommand
+		if len(away) > 0 {
+			command += " --leave-out " + strings.Join(away, ",")
+		}
+		return []Cause{Cause{Kind: "shut-down", Text: "a shutdown was interrupted after it had stopped masters"}.fixedBy(command).
+			noting("First power on the hosts that are off. To finish the shutdown instead: ha-install shutdown INVENTORY")}
+	case len(away) > 0 && c.st.found.Has(gatekeeper.Shutdown):
+		return []Cause{Cause{Kind: "shut-down", Text: "the cluster was shut down, and not all hosts are on again"}.shownBy(gatekeeper.StartCommand, "Power them on. The command waits for them.")}
+	case len(away) == len(c.st.Hosts):
+		return []Cause{Cause{Kind: "all-silent", Text: "no host answers"}.shownBy(preflightCommand,
+			"Check this machine's network. After a shutdown, power the hosts on and run: "+gatekeeper.StartCommand+
+				". If they have new addresses, write those into a copy of the inventory and run: ha-install migrate addresses --from INVENTORY COPY")}
+	}
+	return nil
+}
