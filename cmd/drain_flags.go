@@ -16,9 +16,13 @@ import (
 
 // addWorkloadFlags adds the flags that all verbs share that drain a node.
 func addWorkloadFlags(c *cobra.Command, p *cordon.Patience) {
+	addWorkloadWaitFlags(c, p)
+	c.Flags().DurationVar(&p.Jobs, "wait-for-jobs", 0, "how long each drain first waits for Jobs that an eviction would fail for good, such as 1h")
+}
+
+func addWorkloadWaitFlags(c *cobra.Command, p *cordon.Patience) {
 	c.Flags().DurationVar(&p.Timeout, "workload-timeout", cordon.DefaultWorkloadTimeout, "how long to wait for evicted workloads to be as ready as before")
 	c.Flags().BoolVar(&p.Ignore, "ignore-workloads", false, "go on even if evicted workloads do not become ready again")
-	c.Flags().DurationVar(&p.Jobs, "wait-for-jobs", 0, "how long each drain first waits for Jobs that an eviction would fail for good, such as 1h")
 	c.MarkFlagsMutuallyExclusive("workload-timeout", "ignore-workloads")
 }
 
@@ -52,4 +56,11 @@ func workersToLeaveOut(cluster *inventory.Cluster, given []string) (names []stri
 			strings.Join(wrong, ", "), cmp.Or(strings.Join(workers, ", "), "it has none"))}
 	}
 	return names, nil
+}
+
+func requireSecond(flag string, d time.Duration) error {
+	if d < time.Second {
+		return &exitcode.UsageError{Err: fmt.Errorf("--%s %s: want a second or more", flag, d)}
+	}
+	return nil
 }

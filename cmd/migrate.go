@@ -7,8 +7,8 @@ import (
 )
 
 func newMigrate() *cobra.Command {
-	c := &cobra.Command{Use: "migrate", Short: "Change the endpoint or the pod network of a running cluster"}
-	c.AddCommand(newMigrateEndpoint(), newMigrateNetwork())
+	c := &cobra.Command{Use: "migrate", Short: "Change the endpoint, the pod network or the hosts' addresses"}
+	c.AddCommand(newMigrateEndpoint(), newMigrateNetwork(), newMigrateAddresses())
 	cli.Group(c)
 	return c
 }

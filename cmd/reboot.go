@@ -1,6 +1,7 @@
 package cmd
 
 import (
+	"bytes"
 	"errors"
 	"fmt"
 	"slices"
@@ -14,6 +15,7 @@ import (
 	"github.com/ha-install/ha-install/cmd/exitcode"
 	"github.com/ha-install/ha-install/cmd/progress"
 	"github.com/ha-install/ha-install/inventory"
+	"github.com/ha-install/ha-install/inventory/usertext"
 	"github.com/ha-install/ha-install/provision/cordon"
 	"github.com/ha-install/ha-install/provision/reboot"
 )
@@ -34,6 +36,9 @@ exists, or needs-restarting asks for a reboot.
 --os-upgrade first installs the distribution's updates, with apt or dnf, while the
 host is out of service. It keeps holds and configuration files.
 
+--script runs your script as root on each host in its turn, after those updates. It
+gets HA_INSTALL_HOST and HA_INSTALL_ROLE. If it fails, the run stops before the reboot.
+
 --window begins a host's turn only within that time, by this machine's clock and
 time zone. Otherwise the run ends with code 19. A turn that has begun finishes.
 
@@ -45,6 +50,7 @@ type rebootFlags struct {
 	task    approval.TaskFlags
 	outage  outageFlags
 	window  string
+	script  string
 	options reboot.Options
 }
 
@@ -64,6 +70,8 @@ func newReboot() *cobra.Command {
 	flags := c.Flags()
 	flags.BoolVar(&f.options.IfNeeded, "if-needed", false, "reboot only the hosts that need it")
 	flags.BoolVar(&f.options.OSUpgrade, "os-upgrade", false, "install the distribution's updates first")
+	flags.StringVar(&f.script, "script", "", "a `FILE` to run as root on each host while it is out of service")
+	_ = c.MarkFlagFilename("script") // cannot fail: the flag exists
 	flags.StringVar(&f.window, "window", "", `when a host's turn may begin: "22:00-04:00", "Sat,Sun 02:00-05:00"`)
 	flags.DurationVar(&f.options.Timeout, "timeout", reboot.DefaultTimeout, "how long to wait for each host to come back")
 	flags.DurationVar(&f.options.Drain.Timeout, "drain-timeout", cordon.DefaultDrainTimeout, "how long to wait for each node to drain")
@@ -82,6 +90,11 @@ func (f *rebootFlags) reboot(c *cobra.Command, args []string) (err error) {
 	}
 	if err := checkWorkloadFlags(f.options.Workloads); err != nil {
 		return &exitcode.UsageError{Err: err}
+	}
+	if c.Flags().Changed("script") {
+		if f.options.Script, err = readScript(f.script); err != nil {
+			return &exitcode.UsageError{Err: fmt.Errorf("--script: %w", err)}
+		}
 	}
 	cluster, base, err := cli.Load(c, args[0])
 	if err != nil {
@@ -102,4 +115,13 @@ func (f *rebootFlags) reboot(c *cobra.Command, args []string) (err error) {
 		}
 	}
 	return f.outage.run(c, args, &f.task, approval.Task{Workflow: reboot.Workflow(f.options), Cluster: cluster, Base: base, Unchanged: "no host needs a reboot"})
+}
+
+// readScript returns a script as a kernel runs it, however an editor has saved it.
+func readScript(file string) ([]byte, error) {
+	text, err := usertext.ReadFile(file, usertext.Decode)
+	if err == nil && !bytes.HasPrefix(text, []byte("#!")) {
+		err = fmt.Errorf("%s must begin with its interpreter, such as #!/bin/sh", file)
+	}
+	return text, err
 }

@@ -2,9 +2,7 @@ package cmd
 
 import (
 	"errors"
-	"fmt"
 	"strings"
-	"time"
 
 	"github.com/spf13/cobra"
 
@@ -94,8 +92,8 @@ func newRemove() *cobra.Command {
 }
 
 func (f *removeFlags) remove(c *cobra.Command, args []string) error {
-	if f.options.DrainTimeout < time.Second {
-		return &exitcode.UsageError{Err: fmt.Errorf("--drain-timeout %s: want a second or more", f.options.DrainTimeout)}
+	if err := requireSecond("drain-timeout", f.options.DrainTimeout); err != nil {
+		return err
 	}
 	if err := checkWorkloadFlags(f.options.Workloads); err != nil {
 		return &exitcode.UsageError{Err: err}

@@ -1,6 +1,7 @@
 package cmd
 
 import (
+	"cmp"
 	"errors"
 	"slices"
 	"strings"
@@ -13,7 +14,9 @@ import (
 	"github.com/ha-install/ha-install/cmd/exitcode"
 	"github.com/ha-install/ha-install/cmd/progress"
 	"github.com/ha-install/ha-install/inventory"
+	"github.com/ha-install/ha-install/provision/cordon"
 	"github.com/ha-install/ha-install/provision/members"
+	"github.com/ha-install/ha-install/provision/session"
 )
 
 const replaceHelp = `replace replaces a permanently lost master. That may be any master, including the
@@ -25,6 +28,11 @@ its ports from this machine and every host, and watches etcd and its Node's leas
 Any sign of life, even a slow answer or a refused connection, stops replace before it
 changes anything. By typing the host's name you confirm that it will stay off.
 Afterwards, delete it from the inventory.
+
+If the old host takes a login and works, --with moves its work instead. That host may
+also be a worker. The new host joins first, and the old one is then drained, removed
+and cleaned, as by "ha-install remove". A pod with a local volume stops the run before
+any change. The flags for drains apply only to this case.
 
 Without --with, the host keeps its name and addresses: it was reinstalled, or lost its
 etcd data. Its remaining cluster files are moved aside, never deleted, before its
@@ -51,19 +59,20 @@ type replaceFlags struct {
 	approve  approval.HostApproval
 	with     []string
 	snapshot backupcmd.SnapshotFlags
+	living   members.HandOverOptions
 }
 
 func newReplace() *cobra.Command {
 	var f replaceFlags
 	c := cli.HostArg(&cobra.Command{
 		Use:   "replace INVENTORY HOST...",
-		Short: "Replace a lost master with a new or reinstalled host",
+		Short: "Replace a lost master, or move a living host's work to a new one",
 		Long:  replaceHelp + "\n\n" + cli.InterruptHelp + "\n\n" + progress.EventHelp,
 		Example: `  ha-install replace --plan --with cp-4 inventory.yaml cp-2
   ha-install replace --with cp-4 inventory.yaml cp-2
   ha-install replace --confirm cp-2 inventory.yaml cp-2
   ha-install replace --with cp-6,cp-7 inventory.yaml cp-4 cp-5`,
-	}, inventory.RoleControlPlane)
+	}, inventory.RoleControlPlane, inventory.RoleWorker)
 	c.Args = cli.UsageArgs(cobra.MinimumNArgs(2))
 	f.run.Add(c)
 	flags := c.Flags()
@@ -72,12 +81,15 @@ func newReplace() *cobra.Command {
 		if len(args) == 0 {
 			return nil, cobra.ShellCompDirectiveNoFileComp
 		}
-		return cli.HostNames(args[0], []inventory.Role{inventory.RoleControlPlane}), cobra.ShellCompDirectiveNoFileComp
+		return cli.HostNames(args[0], []inventory.Role{inventory.RoleControlPlane, inventory.RoleWorker}), cobra.ShellCompDirectiveNoFileComp
 	}) // cannot fail: the flag exists
 	flags.BoolVar(&f.approve.PlanOnly, "plan", false, "only show the plan; change nothing")
 	flags.StringVar(&f.approve.Confirm, "confirm", "", "confirm with the lost host's name instead of typing it; separate several with commas")
 	c.MarkFlagsMutuallyExclusive("confirm", "plan")
 	f.snapshot.Add(c)
+	flags.DurationVar(&f.living.DrainTimeout, "drain-timeout", cordon.DefaultDrainTimeout, "how long to wait for a living node to drain")
+	flags.BoolVar(&f.living.DeleteUnmanaged, "delete-unmanaged-pods", false, "also delete pods that no controller will recreate")
+	addWorkloadFlags(c, &f.living.Workloads)
 	c.RunE = f.replace
 	return c
 }
@@ -87,9 +99,15 @@ func (f *replaceFlags) replace(c *cobra.Command, args []string) error {
 	if approval.SameNames(f.with, lost) {
 		return &exitcode.UsageError{Err: errors.New("--with names the lost host itself; leave it out if the host returns under the same name")}
 	}
+	if err := cmp.Or(requireSecond("drain-timeout", f.living.DrainTimeout), checkWorkloadFlags(f.living.Workloads)); err != nil {
+		return &exitcode.UsageError{Err: err}
+	}
 	cluster, base, err := cli.LoadToRepair(c, args[0])
 	if err != nil {
 		return err
+	}
+	if f.living.Old, f.living.With = lost, f.with; members.Living(c.Context(), cluster, base, session.SSH, f.living) {
+		return f.handOver(c, args, cluster, base)
 	}
 	target, options, err := members.ReplaceTarget(cluster, lost, f.with)
 	if err != nil {
@@ -102,6 +120,17 @@ func (f *replaceFlags) replace(c *cobra.Command, args []string) error {
 	return f.approve.Run(c, args, approval.Task{
 		Workflow: cli.WithLocalProbes(members.Replace(options)), Cluster: target, Base: base, Flags: f.run,
 		Unchanged: "nothing to replace: " + strings.Join(options.With, ", ") + " already replaced " + strings.Join(lost, ", "),
+	})
+}
+
+func (f *replaceFlags) handOver(c *cobra.Command, args []string, cluster *inventory.Cluster, base string) (err error) {
+	if f.living.Backup, err = f.snapshot.Options(cluster, base); err != nil {
+		return err
+	}
+	old, with := strings.Join(f.living.Old, ", "), strings.Join(f.with, ", ")
+	f.approve.Hosts, f.approve.What = f.living.Old, "joins "+with+", and then removes the living "+old+" from the cluster"
+	return f.approve.Run(c, args, approval.Task{
+		Workflow: members.HandOver(f.living), Cluster: cluster, Base: base, Flags: f.run, Unchanged: "nothing to replace: " + with + " already replaced " + old,
 	})
 }
 

@@ -107,7 +107,7 @@ before and after every change.`,
 	addTask(root, "Prepare", newInit(), newValidate(), newExplain(), newSchema(), bundlecmd.New(), bundlecmd.NewSoftware())
 	addTask(root, "Install", newPreflight(), newPlan(), newApply(), newAdopt(), newKubeconfig())
 	addTask(root, "Observe", newStatus(), newHistory(), newApplied(), newVersions(), auditcmd.New(Version), newDebug())
-	addTask(root, "Maintain", newUpgrade(), newReboot(), newCerts(), newEtcd(), newMigrate(), newRemove(), newReset())
+	addTask(root, "Maintain", newUpgrade(), newReboot(), newMaintenance(), newShutdown(), newStart(), newCerts(), newEtcd(), newMigrate(), newRemove(), newReset())
 	addTask(root, "Protect", backupcmd.New(), newDrill())
 	addTask(root, "Repair", newReplace(), newRecover(), newRestore())
 	root.AddCommand(newVersion())

@@ -19,6 +19,8 @@ type HostApproval struct {
 	What     string // "removes cp-4 from the cluster"
 	Confirm  string // --confirm
 	PlanOnly bool   // --plan
+	// OfCluster means that Hosts has only the name of the cluster.
+	OfCluster bool
 }
 
 // Run runs the task once the names are confirmed, or only shows its plan. On a terminal
@@ -67,6 +69,8 @@ func (a HostApproval) promptForNames(c *cobra.Command) error {
 	whose := "host's name"
 	if len(a.Hosts) > 1 {
 		whose = "hosts' names"
+	} else if a.OfCluster {
+		whose = "cluster's name"
 	}
 	fmt.Fprintf(c.ErrOrStderr(), "This %s. Type the %s (%s) to continue: ", a.What, whose, a.name())
 	typed, err := cli.ReadName(c, "--confirm "+a.name())
@@ -80,6 +84,9 @@ func (a HostApproval) promptForNames(c *cobra.Command) error {
 }
 
 func (a HostApproval) wrongName(given string) error {
+	if a.OfCluster {
+		return &exitcode.UsageError{Err: fmt.Errorf("%q is not the name of the cluster, %q; nothing was changed", given, a.name())}
+	}
 	if len(a.Hosts) > 1 {
 		return &exitcode.UsageError{Err: fmt.Errorf("%q are not the names of the hosts, %q; nothing was changed", given, a.name())}
 	}

@@ -20,14 +20,15 @@ var layers = []string{
 	"cmd/exitcode cmd/format",
 
 	// Workflows.
+	"provision/recovery/addresses",
 	"provision/ recovery adopt",
-	"restore members provision/endpoint/migrate provision/podnetwork/migrate",
-	"apply upgrade renew rotate maintain reset drill reboot",
+	"restore members reboot provision/endpoint/migrate provision/podnetwork/migrate",
+	"apply upgrade renew rotate maintain reset drill",
 	"autobackup kubeconfig history debuginfo audit",
 
 	// Steps that workflows share.
 	"status etcddata snapshot liveness",
-	"provision/internal/rejoin",
+	"provision/internal/rejoin provision/internal/hold",
 	"controlplane podnetwork kubeletcert",
 	"addons balancer provision/internal/rehearse",
 	"node cordon",
