@@ -44,6 +44,7 @@ var kinds = map[string]kind{
 	"apiservices":                     {"APIService", "apiregistration.k8s.io/v1", false},
 	"mutatingwebhookconfigurations":   {"MutatingWebhookConfiguration", "admissionregistration.k8s.io/v1", false},
 	"validatingwebhookconfigurations": {"ValidatingWebhookConfiguration", "admissionregistration.k8s.io/v1", false},
+	"storageclasses":                  {"StorageClass", "storage.k8s.io/v1", false},
 	"cronjobs":                        {"CronJob", "batch/v1", true},
 	"jobs":                            {"Job", "batch/v1", true},
 	"customresourcedefinitions":       {"CustomResourceDefinition", "apiextensions.k8s.io/v1", false},

@@ -178,6 +178,7 @@ func teachRenewals(w *sim.World) {
 func teachReboots(w *sim.World) {
 	w.Script(reboot.StateScript, (*sim.Host).BootState)
 	w.StepScript(reboot.Script, func(h *sim.Host, args []string) []func() error { return h.Reboot(args[1] != "", reboot.ImminentFile) })
+	w.StepScript(reboot.StopScript, func(h *sim.Host, args []string) []func() error { return h.StopComponents(args[0] != "") })
 	updates := hostpkg.For(&distribution.Family{Format: distribution.Deb}).Updates()
 	w.StepScript(updates.Refresh, func(*sim.Host, []string) []func() error { return nil })
 	w.Script(updates.List, func(h *sim.Host, _ []string) ([]byte, error) { return h.Files[sim.PendingUpdates].Content, nil })

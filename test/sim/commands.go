@@ -7,6 +7,7 @@ import (
 	"path"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/ha-install/ha-install/provision/host"
 	"github.com/ha-install/ha-install/provision/node"
@@ -141,6 +142,10 @@ func (h *Host) run(argv []string, stdin []byte) ([]byte, error) {
 			return nil, nil // also without a file
 		}
 	case "systemd-run":
+		if argv[len(argv)-1] == "poweroff" {
+			h.powerOffSoon()
+			return nil, nil
+		}
 		return nil, h.checkTurn(argv)
 	case "nmcli", "udevadm":
 		return nil, h.reloadLinks(argv)
@@ -217,119 +222,6 @@ func (h *Host) checkHAProxy(argv []string) error {
 	return nil
 }
 
-func (h *Host) systemctl(argv []string) error {
-	units := slices.DeleteFunc(slices.Clone(argv[2:]), func(a string) bool { return strings.HasPrefix(a, "-") })
-	now := slices.Contains(argv, "--now")
-	if argv[1] == "daemon-reload" {
-		h.Reloaded = h.sums("/etc/systemd/system")
-		return nil
-	}
-	for _, unit := range units {
-		var err error
-		switch argv[1] {
-		case "start":
-			if u := h.Units[unit]; u != nil && u.Active {
-				continue
-			}
-			err = h.start(argv, unit)
-		case "try-restart":
-			if h.active(unit) {
-				err = h.start(argv, unit)
-			}
-		case "restart", "reload-or-restart":
-			err = h.start(argv, unit)
-		case "enable":
-			err = h.enable(argv, unit)
-		case "stop":
-			if _, ok := h.exists(unit); !ok {
-				return h.failure(argv, 5, "Unit "+unit+" not loaded.")
-			}
-			h.halt(unit)
-		case "disable":
-			if _, ok := h.exists(unit); !ok {
-				return h.failure(argv, 1, "Unit file "+unit+" does not exist.")
-			}
-			if u := h.Units[unit]; u != nil {
-				u.Enabled = false
-			}
-			if now {
-				h.halt(unit)
-			}
-		default:
-			return h.unknown(argv)
-		}
-		if err != nil {
-			return err
-		}
-	}
-	return nil
-}
-
-// exists reports whether systemd knows the unit.
-func (h *Host) exists(unit string) (unitKind, bool) {
-	kind, known := h.w.units[unit]
-	if !known {
-		h.w.t.Errorf("sim: %s: unknown unit %s", h.name, unit)
-		return kind, false
-	}
-	for _, p := range kind.needs {
-		if _, ok := h.Files[p]; !ok || strings.HasPrefix(p, "/etc/systemd/") && !strings.Contains(h.Reloaded, p+" ") {
-			return kind, false
-		}
-	}
-	return kind, kind.from == "" || h.Packages[kind.from] == installed
-}
-
-func (h *Host) start(argv []string, unit string) error {
-	kind, ok := h.exists(unit)
-	if !ok {
-		return h.failure(argv, 5, "Unit "+unit+" not found")
-	}
-	u := h.unit(unit)
-	if unit == "kubelet.service" && (h.KubeletDies > 0 || h.refusesKubeletFlags()) {
-		u.Active, u.Runs = false, "" // systemctl start still succeeds
-		return nil
-	}
-	if _, configured := h.Files["/var/lib/kubelet/config.yaml"]; unit == "kubelet.service" && !configured {
-		return nil // systemd keeps restarting it
-	}
-	h.waits = h.waits || unit == "kubelet.service" && !h.etcdProcess()
-	u.Active, u.Runs = true, h.sums(kind.config)
-	if unit == haproxyUnit {
-		h.drained = map[string]bool{} // a new process
-	}
-	u.peers, u.router = peersIn(string(h.Files["/etc/keepalived/keepalived.conf"].Content))
-	u.addresses = h.addressesIn(unit)
-	if unit == "kubelet.service" {
-		h.startPods()
-		h.renewTokens()
-	}
-	return nil
-}
-
-func (h *Host) enable(argv []string, unit string) error {
-	if _, ok := h.exists(unit); !ok {
-		return h.failure(argv, 1, "Unit "+unit+" does not exist")
-	}
-	h.unit(unit).Enabled = true
-	return nil
-}
-
-// halt stops a unit. Containers outlive the kubelet.
-func (h *Host) halt(unit string) {
-	if u := h.Units[unit]; u != nil {
-		h.orphans = h.orphans || unit == "kubelet.service" && u.Active
-		u.Active, u.Runs = false, ""
-	}
-}
-
-func (h *Host) unit(name string) *Unit {
-	if h.Units[name] == nil {
-		h.Units[name] = &Unit{}
-	}
-	return h.Units[name]
-}
-
 // sums lists the files under a directory with their checksums, to record what a daemon has
 // read.
 func (h *Host) sums(dir string) string {
@@ -354,6 +246,8 @@ func (h *Host) query(argv []string) ([]byte, error) {
 	switch {
 	case argv[0] == "sh":
 		return h.shell(argv)
+	case line == "date +%s":
+		fmt.Fprintln(&b, time.Now().Unix())
 	case line == `dpkg-query -W -f ${Package} ${db:Status-Status}\n`:
 		for name, status := range h.Packages {
 			fmt.Fprintf(&b, "%s %s\n", name, status)
@@ -396,7 +290,7 @@ func (h *Host) query(argv []string) ([]byte, error) {
 		}
 	case strings.HasPrefix(line, "ip -oneline address show to "):
 		b.WriteString(h.podLinks(argv[len(argv)-1]))
-		if ip := argv[len(argv)-1]; ip == h.address || slices.Contains(h.vips(), ip) {
+		if ip := argv[len(argv)-1]; ip == h.address || ip == h.ipv6 || slices.Contains(h.vips(), ip) {
 			fmt.Fprintf(&b, "2: eth0    inet %s/24 brd 198.51.100.255 scope global eth0\n", ip)
 		}
 	case strings.HasPrefix(line, "ip -oneline route get "):

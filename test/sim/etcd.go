@@ -195,8 +195,10 @@ func (w *World) leader() *member {
 	e.lead, e.electAt = up[0].id, time.Time{}
 	w.at(up[0]).unheard = false
 	e.term++
-	if h := w.at(up[0]); voters == 1 && h.active("kubelet.service") && w.nodeUID(h.name) != "" {
-		h.reportKubelet() // it had no other API server to tell
+	for _, h := range w.sorted() {
+		if (h.unreported || voters == 1 && h == w.at(up[0])) && h.active("kubelet.service") && w.nodeUID(h.name) != "" {
+			h.reportKubelet() // it had no API server to tell
+		}
 	}
 	return up[0]
 }

@@ -78,7 +78,7 @@ func peersIn(config string) (peers []string, router string) {
 
 func (h *Host) keepalived() bool {
 	u := h.Units["keepalived.service"]
-	return u != nil && u.Active && strings.Contains(u.Runs, "keepalived.conf")
+	return u != nil && u.Active && strings.Contains(u.Runs, "keepalived.conf") && h.bindsVRRP()
 }
 
 // facts answers the preflight's script as a healthy Debian host does, with the
@@ -111,7 +111,7 @@ func (h *Host) facts(args []string) []byte {
 	for _, p := range []string{"/", etcd, "/var/lib/containerd", "/var/lib/kubelet", "/etc/kubernetes"} {
 		say("disk=%s 40000000 30000000 1000000 900000 /", p)
 	}
-	say("addr=1: lo    inet 127.0.0.1/8 scope host lo\naddr=2: eth0    %s scope global eth0", onLink(h.address))
+	say("addr=1: lo    inet 127.0.0.1/8 scope host lo\naddr=2: eth0    %s scope global eth0", h.ownLink())
 	for _, vip := range h.vips() {
 		say("addr=2: eth0    %s scope global secondary eth0", onLink(vip))
 	}

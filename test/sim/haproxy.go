@@ -62,7 +62,7 @@ func (h *Host) backends() []*Host {
 	api, _, _ = strings.Cut(api, "\nbackend etcd-ready")
 	api, _, _ = strings.Cut(api, "\nbackend master-reachable")
 	for line := range strings.Lines(api) {
-		if f := strings.Fields(line); len(f) > 2 && f[0] == "server" {
+		if f := strings.Fields(line); len(f) > 2 && f[0] == "server" && !h.w.hasLeft(f[1], f[2]) {
 			all = append(all, h.w.hosts[f[1]])
 		}
 	}

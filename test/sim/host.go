@@ -125,15 +125,17 @@ type Host struct {
 	Epoch    string
 	Journals map[string][]string
 
-	holder  *lock       // nil if unlocked
-	by      host.Holder // who raised the epoch
-	w       *World
-	name    string
-	address string
-	ipv6    string // "" without one
-	peerURL string
-	servers map[string]*bufconn.Listener
-	tunnels map[*tunnel]bool
+	holder     *lock       // nil if unlocked
+	by         host.Holder // who raised the epoch
+	w          *World
+	name       string
+	address    string
+	ipv6       string // "" without one
+	peerURL    string
+	unreported bool // its kubelet started while there was no API
+	moved      bool // by Renumber
+	servers    map[string]*bufconn.Listener
+	tunnels    map[*tunnel]bool
 
 	turn      int                  // round-robin position
 	drained   map[string]bool      // servers that HAProxy has drained

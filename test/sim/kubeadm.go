@@ -82,7 +82,7 @@ func (h *Host) startPods() {
 // register puts the Node and its static pods into the API. A new master's kubelet waits
 // for the API server beside it.
 func (h *Host) register() {
-	if h.w.leader() == nil || !h.active("kubelet.service") {
+	if h.unreported = h.w.leader() == nil; h.unreported || !h.active("kubelet.service") {
 		return
 	}
 	labels := map[string]string{}
@@ -135,6 +135,8 @@ func (h *Host) reportKubelet() {
 	node := h.w.API.Get("nodes", "", h.name)
 	status, _ := node["status"].(kubeapi.Object)
 	info, _ := status["nodeInfo"].(kubeapi.Object)
+	h.unreported = false
+	h.reportAddress(status)
 	info["kubeletVersion"], info["bootID"] = h.kubeletRuns, h.bootID()
 	h.w.API.Set("nodes", "", h.name, node)
 }

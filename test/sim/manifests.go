@@ -62,7 +62,7 @@ func (h *Host) ControlPlane(config string) error {
 		command := []string{component}
 		switch component {
 		case "kube-apiserver":
-			command = append(command, "--service-account-key-file="+pkiDir+"/sa.pub", "--service-account-signing-key-file="+pkiDir+"/sa.key")
+			command = append(command, "--advertise-address="+h.address, "--service-account-key-file="+pkiDir+"/sa.pub", "--service-account-signing-key-file="+pkiDir+"/sa.key")
 		case "kube-controller-manager":
 			command = append(command, "--service-account-private-key-file="+pkiDir+"/sa.key", rootCAFlag+pkiDir+"/ca.crt")
 		}

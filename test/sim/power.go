@@ -6,6 +6,8 @@ import (
 	"slices"
 	"strings"
 	"time"
+
+	"github.com/ha-install/ha-install/test/kubeapi"
 )
 
 // powerOff cuts the host's power until it reboots. Processes die and files survive.
@@ -186,4 +188,46 @@ func (h *Host) rebootSoon() {
 			h.w.inspect("the reboot of " + h.name)
 		}
 	})
+}
+
+// powerOffSoon leaves the host off until PowerOn.
+func (h *Host) powerOffSoon() {
+	boot := h.boots
+	h.w.going.Go(func() {
+		<-time.After(5 * time.Second)
+		h.w.mu.Lock()
+		defer h.w.mu.Unlock()
+		if h.boots != boot {
+			return
+		}
+		if h.running() != nil {
+			h.w.accuse("%s powers off while its etcd runs", h.name)
+		}
+		h.gone = true
+		h.endPower()
+		h.w.acceptLosses()
+	})
+}
+
+// StopComponents leaves the kubelet stopped.
+func (h *Host) StopComponents(etcd bool) []func() error {
+	ordered := func() error {
+		if up := h.w.up(); etcd && len(up) > 0 {
+			h.w.accuse("%s stops etcd while %s serves the API", h.name, up[0].name)
+		}
+		return nil
+	}
+	return append([]func() error{ordered}, h.RestartControlPlane(etcd)[:3]...)
+}
+
+// ScriptLog has a line for each run of a user's script: the boot, and whether the Node was cordoned.
+const ScriptLog = "/var/log/script"
+
+func (h *Host) runUsersScript(argv []string) error {
+	if f := h.Files[argv[len(argv)-1]]; f.Mode&0o100 == 0 || strings.Contains(string(f.Content), "exit 1") {
+		return h.failure(argv, 1, "the script fails")
+	}
+	spec, _ := h.w.API.Get("nodes", "", h.name)["spec"].(kubeapi.Object)
+	h.Put(ScriptLog, 0o644, fmt.Sprintf("%s%s %v\n", h.Files[ScriptLog].Content, h.bootID(), spec["unschedulable"]))
+	return nil
 }

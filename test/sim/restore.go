@@ -77,7 +77,7 @@ func (h *Host) RestoreFacts() []byte {
 // etcdProcess reports whether an etcd of any cluster runs on the host.
 func (h *Host) etcdProcess() bool {
 	_, manifest := h.Files[etcdManifest]
-	return h.etcdHas != "" && !h.off && !h.EtcdDown && (h.orphans || manifest && h.active("kubelet.service"))
+	return h.etcdHas != "" && !h.off && !h.EtcdDown && h.bindsEtcd() && (h.orphans || manifest && h.active("kubelet.service"))
 }
 
 // Unpack creates a new member's data from a snapshot, beside the current data.
@@ -185,6 +185,7 @@ func (h *Host) StartEtcdAlone(config string) []func() error {
 		func() error { return h.EtcdManifest(config) },
 		func() error { h.etcdHas, h.orphans = "", false; return nil },
 		func() error {
+			delete(h.Files, "/var/lib/ha-install/owed/hold-kubelet")
 			h.w.etcd.space.quota = h.quotaIn(config)
 			if _, ok := h.Files["/var/lib/kubelet/config.yaml"]; !ok {
 				return h.KubeletStart(config)

@@ -152,6 +152,7 @@ func (h *Host) answer(w http.ResponseWriter, r *http.Request) error {
 			h.w.inspectDeletion(name)
 		}
 		h.serveAPI(w, r)
+		h.w.replaceDeleted(r)
 		if r.URL.Path == "/metrics" {
 			h.authenticationMetric(w)
 		}

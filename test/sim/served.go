@@ -1,7 +1,6 @@
 package sim
 
 import (
-	"fmt"
 	"net"
 	"slices"
 	"strings"
@@ -93,8 +92,8 @@ func (w *World) MostRecent() (names []string) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	all := slices.DeleteFunc(w.sorted(), func(h *Host) bool {
-		m := h.listed()
-		return h.off || m == nil || m.learner || h.data() != fmt.Sprint(m.id)
+		m := h.owner()
+		return h.off || m == nil || m.learner
 	})
 	for _, h := range all {
 		if !slices.ContainsFunc(all, func(other *Host) bool { return other.Lags < h.Lags }) {

@@ -166,7 +166,12 @@ func (w *World) Dial(_ context.Context, _ *inventory.Cluster, ih inventory.Host,
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	h := w.hosts[ih.Name]
-	if h.off || h.lost() {
+	for _, other := range w.hosts {
+		if h.moved && other.address == ih.IP().String() { // the address decides, not the name
+			h = other
+		}
+	}
+	if h.off || h.lost() || h.moved && h.address != ih.IP().String() {
 		return nil, h.unreachable()
 	}
 	return &connection{Host: h}, nil
@@ -226,7 +231,10 @@ func (w *World) Wipe(c *inventory.Cluster, name string) {
 	defer w.mu.Unlock()
 	old := w.hosts[name]
 	servers, tunnels := old.servers, old.tunnels
-	*old = *newHost(w, ih)
+	address, peerURL, moved := old.address, old.peerURL, old.moved
+	if *old = *newHost(w, ih); moved {
+		old.address, old.peerURL, old.moved = address, peerURL, true
+	}
 	old.servers, old.tunnels = servers, tunnels
 }
 

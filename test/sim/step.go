@@ -190,6 +190,8 @@ func (h *Host) acts(argv []string) []func() error {
 			return nil
 		}
 		return h.acts(append([]string{"kubeadm"}, argv[4:]...))
+	case argv[0] == "env":
+		return []func() error{func() error { return h.runUsersScript(argv) }}
 	case h.Files["/usr/local/bin/kubeadm"].Mode == 0:
 		return fail(127, "kubeadm: not found")
 	case strings.HasPrefix(line, "kubeadm init --config "):

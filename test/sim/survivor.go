@@ -23,7 +23,7 @@ func (h *Host) ReadData() []func() error {
 					delete(h.Files, p)
 				}
 			}
-			if h.etcdProcess() {
+			if h.etcdProcess() || h.active("containerd.service") { // or else from its image
 				h.Put(survivorDir+"/program", 0o700, "etcd")
 			}
 			if h.Files[survivorDir+"/program"].Content == nil {

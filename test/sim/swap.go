@@ -33,7 +33,14 @@ func (h *Host) SwapFiles(restart string, files []string, owed string) (acts []fu
 	if restart == "nothing" {
 		return acts
 	}
-	return append(acts, around[3], func() error { h.publishRootCA(); delete(h.Files, owed); return nil })
+	return append(acts, around[3], func() error {
+		if !h.meetsConditions("kubelet.service") { // its components stay down
+			h.w.moveLeases(h)
+		}
+		h.publishRootCA()
+		delete(h.Files, owed)
+		return nil
+	})
 }
 
 const rootCAFlag = "--root-ca-file="

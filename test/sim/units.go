@@ -1,6 +1,9 @@
 package sim
 
-import "strings"
+import (
+	"slices"
+	"strings"
+)
 
 // unitStates answers systemctl show for services, which are named without their suffix.
 func (h *Host) unitStates(names []string) string {
@@ -19,4 +22,132 @@ func (h *Host) unitStates(names []string) string {
 		blocks = append(blocks, "ActiveState="+active+"\nUnitFileState="+file+"\n")
 	}
 	return strings.Join(blocks, "\n")
+}
+
+func (h *Host) systemctl(argv []string) error {
+	units := slices.DeleteFunc(slices.Clone(argv[2:]), func(a string) bool { return strings.HasPrefix(a, "-") })
+	now := slices.Contains(argv, "--now")
+	if argv[1] == "daemon-reload" {
+		h.Reloaded = h.sums("/etc/systemd/system")
+		return nil
+	}
+	for _, unit := range units {
+		var err error
+		switch argv[1] {
+		case "start":
+			if u := h.Units[unit]; u != nil && u.Active {
+				continue
+			}
+			err = h.start(argv, unit)
+		case "try-restart":
+			if h.active(unit) {
+				err = h.start(argv, unit)
+			}
+		case "restart", "reload-or-restart":
+			err = h.start(argv, unit)
+		case "enable":
+			err = h.enable(argv, unit)
+		case "stop":
+			if _, ok := h.exists(unit); !ok {
+				return h.failure(argv, 5, "Unit "+unit+" not loaded.")
+			}
+			h.halt(unit)
+		case "disable":
+			if _, ok := h.exists(unit); !ok {
+				return h.failure(argv, 1, "Unit file "+unit+" does not exist.")
+			}
+			if u := h.Units[unit]; u != nil {
+				u.Enabled = false
+			}
+			if now {
+				h.halt(unit)
+			}
+		default:
+			return h.unknown(argv)
+		}
+		if err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// exists reports whether systemd knows the unit.
+func (h *Host) exists(unit string) (unitKind, bool) {
+	kind, known := h.w.units[unit]
+	if !known {
+		h.w.t.Errorf("sim: %s: unknown unit %s", h.name, unit)
+		return kind, false
+	}
+	for _, p := range kind.needs {
+		if _, ok := h.Files[p]; !ok || strings.HasPrefix(p, "/etc/systemd/") && !strings.Contains(h.Reloaded, p+" ") {
+			return kind, false
+		}
+	}
+	return kind, kind.from == "" || h.Packages[kind.from] == installed
+}
+
+func (h *Host) start(argv []string, unit string) error {
+	kind, ok := h.exists(unit)
+	if !ok {
+		return h.failure(argv, 5, "Unit "+unit+" not found")
+	}
+	u := h.unit(unit)
+	if !h.meetsConditions(unit) {
+		h.halt(unit)
+		return nil
+	}
+	if unit == "kubelet.service" && (h.KubeletDies > 0 || h.refusesKubeletFlags()) {
+		u.Active, u.Runs = false, "" // systemctl start still succeeds
+		return nil
+	}
+	if _, configured := h.Files["/var/lib/kubelet/config.yaml"]; unit == "kubelet.service" && !configured {
+		return nil // systemd keeps restarting it
+	}
+	h.waits = h.waits || unit == "kubelet.service" && !h.etcdProcess()
+	u.Active, u.Runs = true, h.sums(kind.config)
+	if unit == haproxyUnit {
+		h.drained = map[string]bool{} // a new process
+	}
+	u.peers, u.router = peersIn(string(h.Files["/etc/keepalived/keepalived.conf"].Content))
+	u.addresses = h.addressesIn(unit)
+	if unit == "kubelet.service" {
+		h.startPods()
+		h.renewTokens()
+	}
+	return nil
+}
+
+func (h *Host) enable(argv []string, unit string) error {
+	if _, ok := h.exists(unit); !ok {
+		return h.failure(argv, 1, "Unit "+unit+" does not exist")
+	}
+	h.unit(unit).Enabled = true
+	return nil
+}
+
+// halt stops a unit. Containers outlive the kubelet.
+func (h *Host) halt(unit string) {
+	if u := h.Units[unit]; u != nil {
+		h.orphans = h.orphans || unit == "kubelet.service" && u.Active
+		u.Active, u.Runs = false, ""
+	}
+}
+
+func (h *Host) unit(name string) *Unit {
+	if h.Units[name] == nil {
+		h.Units[name] = &Unit{}
+	}
+	return h.Units[name]
+}
+
+// meetsConditions knows only that a drop-in may forbid a file.
+func (h *Host) meetsConditions(unit string) bool {
+	for _, p := range h.under("/etc/systemd/system/" + unit + ".d") {
+		_, file, _ := strings.Cut(string(h.Files[p].Content), "ConditionPathExists=!")
+		if _, there := h.Files[strings.TrimSpace(file)]; there && strings.Contains(h.Reloaded, p+" ") {
+			return false
+		}
+	}
+	return true
 }
