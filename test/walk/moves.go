@@ -36,31 +36,38 @@ func verb(line string) func(*Operator, Move) string {
 }
 
 var moves = map[string]move{
-	"apply":           {2, 20, verb("apply INVENTORY")},
-	"join":            {2, 60, func(o *Operator, _ Move) string { o.AddMaster(); return "ha-install apply INVENTORY" }},
-	"remove":          {4, 35, func(o *Operator, m Move) string { return "ha-install remove INVENTORY " + o.masterOf(m) }},
-	"replace":         {3, 70, replace},
-	"recover":         {1, 60, recoverQuorum},
-	"upgrade":         {3, 150, upgradeVersion},
-	"endpoint":        {5, 70, moveEndpoint},
-	"endpoint finish": {4, 30, verb("migrate endpoint --finish INVENTORY")},
-	"network":         {3, 110, moveNetwork},
-	"ca":              {5, 200, verb("certs rotate-ca INVENTORY")},
-	"ca finish":       {5, 110, verb("certs rotate-ca --finish INVENTORY")},
-	"secrets":         {1, 80, verb("certs rotate-encryption-key INVENTORY")},
-	"secrets finish":  {1, 45, verb("certs rotate-encryption-key --finish INVENTORY")},
-	"tokens":          {1, 90, verb("certs rotate-service-account-key INVENTORY")},
-	"tokens finish":   {1, 45, verb("certs rotate-service-account-key --finish INVENTORY")},
-	"renew":           {2, 70, verb("certs renew --all INVENTORY")},
-	"reboot":          {2, 70, verb("reboot INVENTORY")},
-	"defragment":      {1, 15, verb("etcd defragment --all INVENTORY")},
-	"restore":         {2, 100, restoreBackup},
-	"reset":           {1, 120, verb("reset INVENTORY")},
-	"backup":          {2, 0, func(o *Operator, _ Move) string { o.Backup(); return "" }},
-	"die":             {5, 0, die},
-	"other dies":      {2, 0, otherDies},
-	"return":          {2, 0, comeBack},
-	"reinstall":       {2, 0, reinstall},
+	"apply":              {2, 20, verb("apply INVENTORY")},
+	"join":               {2, 60, func(o *Operator, _ Move) string { o.AddMaster(); return "ha-install apply INVENTORY" }},
+	"remove":             {4, 35, func(o *Operator, m Move) string { return "ha-install remove INVENTORY " + o.masterOf(m) }},
+	"replace":            {3, 70, replace},
+	"recover":            {1, 60, recoverQuorum},
+	"upgrade":            {3, 150, upgradeVersion},
+	"endpoint":           {5, 70, moveEndpoint},
+	"endpoint finish":    {4, 30, verb("migrate endpoint --finish INVENTORY")},
+	"network":            {3, 110, moveNetwork},
+	"ca":                 {5, 200, verb("certs rotate-ca INVENTORY")},
+	"ca finish":          {5, 110, verb("certs rotate-ca --finish INVENTORY")},
+	"secrets":            {1, 80, verb("certs rotate-encryption-key INVENTORY")},
+	"secrets finish":     {1, 45, verb("certs rotate-encryption-key --finish INVENTORY")},
+	"tokens":             {1, 90, verb("certs rotate-service-account-key INVENTORY")},
+	"tokens finish":      {1, 45, verb("certs rotate-service-account-key --finish INVENTORY")},
+	"renew":              {2, 70, verb("certs renew --all INVENTORY")},
+	"reboot":             {2, 70, verb("reboot INVENTORY")},
+	"defragment":         {1, 15, verb("etcd defragment --all INVENTORY")},
+	"restore":            {2, 100, restoreBackup},
+	"reset":              {1, 120, verb("reset INVENTORY")},
+	"maintenance":        {4, 20, beginMaintenance},
+	"maintenance finish": {2, 15, endMaintenance},
+	"hand over":          {2, 100, handOver},
+	"shutdown":           {2, 50, verb("shutdown INVENTORY")},
+	"shutdown finish":    {1, 8, verb("start INVENTORY")},
+	"renumber":           {2, 50, renumberOne},
+	"relocate":           {2, 250, relocate},
+	"backup":             {2, 0, func(o *Operator, _ Move) string { o.Backup(); return "" }},
+	"die":                {5, 0, die},
+	"other dies":         {2, 0, otherDies},
+	"return":             {2, 0, comeBack},
+	"reinstall":          {2, 0, reinstall},
 }
 
 // Walk is a cluster, and what happens to it.
@@ -161,6 +168,12 @@ func (s *Sites) Shrink(t *testing.T, w Walk) Walk {
 func (o *Operator) Make(m Move) {
 	files := len(o.Files)
 	line := moves[m.What].do(o, m)
+	if m.What == "renumber" || m.What == "relocate" { // the hosts have moved, whatever the command does
+		files, m.Old = len(o.Files), 0
+	}
+	if m.What == "shutdown" {
+		defer o.powerReturns(o.offAmong(o.all.Spec.Hosts))
+	}
 	if line == "" {
 		return
 	}
@@ -176,6 +189,12 @@ func (o *Operator) Make(m Move) {
 		o.use(edited(o.Files[files-1], func(*inventory.Cluster) {}))
 	case changed && file != o.Current() && slices.Contains([]string{"apply", "replace"}, c.verb) && o.changed:
 		o.use(edited(file, func(*inventory.Cluster) {})) // the cluster has gone back
+	case changed && c.verb == "recover": // it joins the bare masters of its file
+		for _, ih := range inventory.NotIn(o.Current(), file.ControlPlanes()) {
+			if slices.Contains(o.World.Votes(), ih.Name+" voter") {
+				o.Edit(func(c *inventory.Cluster) { c.Spec.Hosts = append(c.Spec.Hosts, ih) })
+			}
+		}
 	}
 	if err == nil && c.verb == "remove" && !c.dead {
 		o.Drop(c.hosts...)

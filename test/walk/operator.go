@@ -154,7 +154,7 @@ func (o *Operator) Run(line string, file *inventory.Cluster, kill Kill) error {
 	step.Killed, step.Failed = errors.Is(err, ErrKilled), err != nil
 	outcome := "ok"
 	if err != nil {
-		outcome, _, _ = strings.Cut(err.Error(), "\n")
+		outcome = strings.Join(strings.Fields(err.Error()), " ")
 	}
 	o.note("%s  # %.200s", strings.Replace(line, "INVENTORY", o.nameOf(file), 1), outcome)
 	if o.changed = o.snapshot() != before; o.changed && errors.As(err, new(*failure.ConflictError)) {
@@ -162,7 +162,7 @@ func (o *Operator) Run(line string, file *inventory.Cluster, kill Kill) error {
 	}
 	if now := o.restoreNote(); now.Token != note.Token {
 		o.rebuilt = true
-		if c.verb == "recover" && (note.Done || note.Token == "") && len(recent) > 0 && (now.Way != "survivor" || !slices.Contains(recent, now.Manifest.From)) {
+		if (c.verb == "recover" || c.verb == "migrate addresses") && (note.Done || note.Token == "") && len(recent) > 0 && (now.Way != "survivor" || !slices.Contains(recent, now.Manifest.From)) {
 			o.wrong("acknowledged writes are lost: it took the %s of %s, and %q had them", now.Way, now.Manifest.From, recent)
 		}
 	}

@@ -305,6 +305,20 @@ func TestStatusNamesAWayOut(t *testing.T) {
 			o.killAfter("remove INVENTORY cp-4", "remove-member")
 			o.PowerOff("cp-2")
 		}},
+		{"when a reboot has stopped at a master that was half removed", Layouts[4], func(_ *testing.T, o *Operator) {
+			o.killAfter("remove INVENTORY cp-4", "retire")
+			o.killAfter("reboot INVENTORY", "record")
+		}},
+		{"and two masters do not begin to add IPv6", threeMasters, func(_ *testing.T, o *Operator) {
+			o.must("remove --force INVENTORY cp-3")
+			o.Drop("cp-3")
+			o.refuses("migrate network INVENTORY", clusters.DualStack(o.Current()), "needs three masters")
+		}},
+		{"when a reset has missed one master", fourMasters, func(t *testing.T, o *Operator) {
+			if err := o.Run("ha-install reset INVENTORY", inventory.WithoutHost(o.Current(), "cp-4"), Kill{}); err != nil {
+				t.Fatal(err)
+			}
+		}},
 		{"and an upgrade spares the last balancer", threeMasters, func(_ *testing.T, o *Operator) {
 			o.PowerOff("lb-1")
 			o.WayOut()
@@ -442,4 +456,24 @@ func TestTheOldEndpointStaysForWorkloadsWithoutPods(t *testing.T) {
 		o.refuses("migrate endpoint --finish INVENTORY", o.Current(), "CronJob shop/nightly")
 		runs("--server=https://" + o.Current().Spec.Endpoint.Address())
 	}}})
+}
+
+// Whatever rewrites the balancers meets their files in any state of an interrupted change.
+func TestBalancersAreRewrittenDuringAChangeOfTheEndpoint(t *testing.T) {
+	t.Parallel()
+	var all []sequence
+	for name, then := range map[string]func(*Operator){
+		"a worker dies":   func(o *Operator) { o.PowerOff("w-1") },
+		"a master leaves": func(o *Operator) { o.Make(Move{What: "remove", Which: 3}) },
+		"a master moves":  func(o *Operator) { o.Renumber("cp-2") },
+		"all hosts move":  (*Operator).relocate,
+	} {
+		for which, mode := range []string{"local", "masters", "dedicated"} {
+			all = append(all, sequence{name + " on the way to " + mode, fourMasters, func(_ *testing.T, o *Operator) {
+				o.killAfter(strings.TrimPrefix(moveEndpoint(o, Move{Which: which}), "ha-install "), "cp-4: record")
+				then(o)
+			}})
+		}
+	}
+	takeAll(t, all)
 }

@@ -91,6 +91,8 @@ func bundleOf(version string, plugin inventory.CNIPlugin) string {
 	return name
 }
 
+var spareWorker = inventory.Host{Name: "w-9", Address: "198.51.100.99", InternalAddress: "198.51.100.99", Role: inventory.RoleWorker}
+
 // everyHost returns c with all hosts that a walk may use.
 func everyHost(c *inventory.Cluster) *inventory.Cluster {
 	return clusters.DualStack(edited(c, func(c *inventory.Cluster) {
@@ -98,7 +100,7 @@ func everyHost(c *inventory.Cluster) *inventory.Cluster {
 		for n := 4; n < 4+spares; n++ {
 			all = append(all, master(n))
 		}
-		c.Spec.Hosts = all
+		c.Spec.Hosts = append(all, spareWorker)
 	}))
 }
 

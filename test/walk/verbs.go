@@ -18,6 +18,7 @@ import (
 	network "github.com/ha-install/ha-install/provision/podnetwork/migrate"
 	"github.com/ha-install/ha-install/provision/reboot"
 	"github.com/ha-install/ha-install/provision/recovery"
+	"github.com/ha-install/ha-install/provision/recovery/addresses"
 	"github.com/ha-install/ha-install/provision/renew"
 	"github.com/ha-install/ha-install/provision/reset"
 	"github.com/ha-install/ha-install/provision/restore"
@@ -31,8 +32,9 @@ import (
 type command struct {
 	verb                     string
 	hosts, with, lost        []string
-	from, way                string
+	from, way, script        string
 	finish, dead, all, force bool
+	acceptLoss               bool
 }
 
 func parse(line string) (c command, _ error) {
@@ -40,8 +42,10 @@ func parse(line string) (c command, _ error) {
 	flags.StringSliceVar(&c.with, "with", nil, "")
 	flags.StringSliceVar(&c.lost, "lost", nil, "")
 	flags.StringVar(&c.from, "from", "", "")
+	flags.StringVar(&c.script, "script", "", "")
+	flags.StringSliceVar(&c.lost, "leave-out", nil, "")
 	flags.StringVar(&c.way, "way", "", "")
-	for name, into := range map[string]*bool{"finish": &c.finish, "dead": &c.dead, "all": &c.all, "force": &c.force, "again": new(bool)} {
+	for name, into := range map[string]*bool{"finish": &c.finish, "dead": &c.dead, "all": &c.all, "force": &c.force, "accept-data-loss": &c.acceptLoss, "again": new(bool)} {
 		flags.BoolVar(into, name, false, "")
 	}
 	if err := flags.Parse(strings.Fields(strings.TrimPrefix(line, "ha-install "))); err != nil {
@@ -55,10 +59,26 @@ func parse(line string) (c command, _ error) {
 	return c, nil
 }
 
+// scripts stand for the files of reboot --script.
+var scripts = map[string][]byte{"good.sh": []byte("#!/bin/sh\n"), "bad.sh": []byte("#!/bin/sh\nexit 1\n")}
+
 // workflow does what package cmd does with the command. It returns the inventory to connect to.
 func (o *Operator) workflow(c command, file *inventory.Cluster) (*inventory.Cluster, session.Workflow, error) {
 	backups, drain := scenario.BackupsIn(o.World), kube.DrainOptions{Timeout: time.Minute}
+	living := members.HandOverOptions{Old: c.hosts, With: c.with, RemoveOptions: members.RemoveOptions{Backup: backups}}
 	switch {
+	case strings.HasPrefix(c.verb, "maintenance "):
+		ih, listed := file.HostByName(c.hosts[0])
+		if !listed {
+			return nil, session.Workflow{}, fmt.Errorf("the inventory has no host %s", c.hosts[0])
+		}
+		options := reboot.MaintenanceOptions{Host: ih, Reason: "firmware", Drain: drain}
+		if c.verb == "maintenance end" {
+			return file, reboot.EndMaintenance(options), nil
+		}
+		return file, reboot.BeginMaintenance(options), nil
+	case c.verb == "replace" && members.Living(o.World.Begin(o.t.Context(), nil), file, "", o.World.Dial, living):
+		return file, members.HandOver(living), nil
 	case c.verb == "remove" && c.dead:
 		target, options, err := members.RemoveDeadTarget(file, c.hosts)
 		options.Backup = backups
@@ -85,7 +105,10 @@ func (o *Operator) workflow(c command, file *inventory.Cluster) (*inventory.Clus
 		"certs rotate-ca":                  rotate.Workflow(ca),
 		"certs rotate-encryption-key":      rotate.EncryptionKey(rotate.KeyOptions{Finish: c.finish}),
 		"certs rotate-service-account-key": rotate.ServiceAccountKey(rotate.KeyOptions{Finish: c.finish}),
-		"reboot":                           reboot.Workflow(reboot.Options{Hosts: c.hosts, Timeout: reboot.DefaultTimeout, Drain: drain}),
+		"reboot":                           reboot.Workflow(reboot.Options{Hosts: c.hosts, Script: scripts[c.script], Timeout: reboot.DefaultTimeout, Drain: drain}),
+		"shutdown":                         reboot.Shutdown(reboot.ShutdownOptions{Without: c.lost, Backup: backups}),
+		"start":                            reboot.Start(reboot.ShutdownOptions{Without: c.lost}),
+		"migrate addresses":                addresses.Workflow(addresses.Options{Lost: c.lost, AcceptLoss: c.acceptLoss, Backup: backups}),
 		"etcd defragment":                  maintain.Defragment(c.all),
 		"etcd move-leader":                 maintain.MoveLeader(""),
 		"recover":                          recovery.Workflow(recovery.Options{Way: recovery.Way(c.way), Lost: c.lost, Backup: backups}),
@@ -100,5 +123,5 @@ func (o *Operator) workflow(c command, file *inventory.Cluster) (*inventory.Clus
 
 // stopsEtcd reports whether the verb takes quorum and the endpoint away on purpose.
 func (c command) stopsEtcd() bool {
-	return c.verb == "restore" || c.verb == "recover" || c.verb == "reset"
+	return c.verb == "restore" || c.verb == "recover" || c.verb == "reset" || c.verb == "shutdown"
 }

@@ -17,11 +17,12 @@ import (
 const patience = 16
 
 var (
-	printed        = regexp.MustCompile(`ha-install [a-z][-a-z ]*?(?: --(?:with|lost|way) \S+| --[a-z]+)* INVENTORY(?: --from [^\s,]+)?(?: (?:cp|w)-\d+)*`)
+	printed        = regexp.MustCompile(`ha-install [a-z][-a-z ]*?(?: --(?:with|lost|way) \S+| --[a-z]+)* INVENTORY(?: --from [^\s,]+)?(?: (?:cp|w|lb)-\d+)*`)
 	placeholder    = regexp.MustCompile(`NEWHOST\w*`)
 	runningVersion = regexp.MustCompile(`set spec.kubernetes.version to (v[\d.]+\d)`)
 	toUnlist       = regexp.MustCompile(`delete (.*?) from the inventory`)
 	toDelete       = regexp.MustCompile(`kubectl delete node((?: (?:cp|w)-\d+)+)`)
+	moreFlags      = regexp.MustCompile(`the same command with (--lost \S+|--accept-data-loss)`)
 	toPowerOff     = regexp.MustCompile(`power off (\S+) instead`)
 )
 
@@ -138,9 +139,12 @@ func (o *Operator) follow(line string) string {
 		return line
 	}
 	_, run, _ := strings.Cut(err.Error(), "\nrun: ")
-	if name := toPowerOff.FindStringSubmatch(run); name != nil && strings.HasPrefix(line, "ha-install recover") {
+	if name := toPowerOff.FindStringSubmatch(run); name != nil && (strings.HasPrefix(line, "ha-install recover") || strings.HasPrefix(line, migrateAddresses)) {
 		o.PowerOff(name[1])
 		return ""
+	}
+	if flag := moreFlags.FindStringSubmatch(run); flag != nil && strings.HasPrefix(line, migrateAddresses) {
+		return line + " " + flag[1]
 	}
 	if v := runningVersion.FindStringSubmatch(run); v != nil && o.lacksMaster() {
 		o.Edit(func(c *inventory.Cluster) { c.Spec.Kubernetes.Version = v[1] })
@@ -195,6 +199,11 @@ func (o *Operator) usePrinted() {
 	if err != nil {
 		o.wrong("ha-install inventory: %v", err)
 		return
+	}
+	for i, ih := range c.Spec.Hosts { // the operator knows where the hosts are now
+		if now, listed := o.Current().HostByName(ih.Name); listed {
+			c.Spec.Hosts[i].Address, c.Spec.Hosts[i].InternalAddress = now.Address, now.InternalAddress
+		}
 	}
 	o.note("ha-install inventory %s", o.nameOf(o.Current()))
 	o.use(scenario.WithoutCA(c)) // only the install was given a CA set, which a rotation has outdated
