@@ -28,9 +28,10 @@ const (
 // ledger is a client of the tenants' database, outside the cluster. It inserts five rows a second
 // and remembers those that were acknowledged. It also counts the instances that are ready.
 type ledger struct {
-	workers []*sql.DB // the same database, through each worker's node port
+	password string
 
 	mu           sync.Mutex
+	workers      []*sql.DB // the same database, through each worker's node port
 	api          *kubernetes.Clientset
 	acknowledged []int64
 	span         ledgerSpan
@@ -52,20 +53,8 @@ func startLedger(t *testing.T, kubeconfig string) *ledger {
 	if err != nil {
 		t.Fatal(err)
 	}
-	for _, name := range tenantWorkers {
-		worker, err := theLab.Host(name)
-		if err != nil {
-			t.Fatal(err)
-		}
-		db, err := sql.Open("postgres", fmt.Sprintf("host=%s port=%d user=app password=%s dbname=app sslmode=disable connect_timeout=2",
-			theLab.Reach(t.Context(), worker), ledgerPort, login.Data["password"]))
-		if err != nil {
-			t.Fatal(err)
-		}
-		db.SetConnMaxLifetime(2 * time.Second) // to follow a switchover
-		t.Cleanup(func() { _ = db.Close() })
-		l.workers = append(l.workers, db)
-	}
+	l.password = string(login.Data["password"])
+	l.findWorkers(t)
 	l.await(t, "a table", func(ctx context.Context, db *sql.DB) error {
 		_, err := db.ExecContext(ctx, "CREATE TABLE IF NOT EXISTS entries (id bigint PRIMARY KEY)")
 		return err
@@ -79,6 +68,37 @@ func startLedger(t *testing.T, kubeconfig string) *ledger {
 	return l
 }
 
+// findWorkers uses the addresses that the workers have now.
+func (l *ledger) findWorkers(t *testing.T) {
+	t.Helper()
+	var all []*sql.DB
+	for _, name := range tenantWorkers {
+		db, err := sql.Open("postgres", fmt.Sprintf("host=%s port=%d user=app password=%s dbname=app sslmode=disable connect_timeout=2", addressNow(t, name), ledgerPort, l.password))
+		if err != nil {
+			t.Fatal(err)
+		}
+		db.SetConnMaxLifetime(2 * time.Second) // to follow a switchover
+		t.Cleanup(func() { _ = db.Close() })
+		all = append(all, db)
+	}
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.workers = all
+}
+
+// checkAfterOutage is check for a database that had to stop.
+func (l *ledger) checkAfterOutage(t *testing.T, what string) {
+	t.Helper()
+	err := lab.Await(t.Context(), "the database", 5*time.Minute, func(context.Context) error { return l.try(insertEntry(time.Now().UnixNano())) })
+	if err != nil {
+		t.Fatal(err)
+	}
+	l.mu.Lock()
+	l.span.noneReady = nil
+	l.mu.Unlock()
+	l.check(t, what)
+}
+
 // use switches to another kubeconfig, as a new CA demands.
 func (l *ledger) use(t *testing.T, kubeconfig string) {
 	t.Helper()
@@ -90,7 +110,10 @@ func (l *ledger) use(t *testing.T, kubeconfig string) {
 
 // try runs a statement through one worker after the other, until it succeeds.
 func (l *ledger) try(statement func(context.Context, *sql.DB) error) (err error) {
-	for _, db := range l.workers {
+	l.mu.Lock()
+	workers := l.workers
+	l.mu.Unlock()
+	for _, db := range workers {
 		ctx, cancel := context.WithTimeout(context.Background(), 3*time.Second)
 		done := make(chan error, 1)
 		go func() { done <- statement(ctx, db) }() // the driver cannot cancel a statement to a host that is off

@@ -54,6 +54,12 @@ func suites() map[string][]part {
 			{"one machine", oneMachine},
 			{"masters with workers", mastersWithWorkers},
 		},
+		"maintenance": {{"work on the machines", workOnMachines}},
+		"addresses": {
+			{"with tenants", renumberedWithTenants},
+			{"local balancers", renumberedWithLocalBalancers},
+			{"Cilium", renumberedWithCilium},
+		},
 		"causes": {fresh, {"causes", causes}},
 		"manual": {
 			{"a calm install", calmInstall},

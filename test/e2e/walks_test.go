@@ -23,14 +23,15 @@ var firstWalk = flag.Uint64("first-walk", 0, "the seed from which the suite walk
 const labWalks, labMoves = 5, 4
 
 // randomWalks replays on real hosts what random walks did on the simulator, and then does what the real
-// status prints. It leaves out the moves that need other software than the lab's default.
+// status prints. It leaves out the moves that need other software than the lab's default, and
+// those of the suites maintenance and addresses.
 func randomWalks(t *testing.T) {
 	sites, seed := walk.NewSites(t), *firstWalk
 	if seed == 0 {
 		seed = uint64(time.Now().Unix())
 	}
 	for taken := 0; taken < labWalks && !t.Failed(); seed++ {
-		w := walk.Draw(seed, labMoves, "upgrade", "network")
+		w := walk.Draw(seed, labMoves, append([]string{"upgrade", "network"}, walk.MachineMoves...)...)
 		w.Layout = walk.Layouts[0]
 		steps, hosts := sites.Steps(t, w)
 		if slices.Contains(hosts, "cp-6") { // the lab has two spare masters

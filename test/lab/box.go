@@ -49,7 +49,7 @@ func (l *Lab) ensureBox(ctx context.Context, log io.Writer, distribution string)
 		return b, nil
 	}
 	fmt.Fprintf(log, "lab: building the box from packages of %s (once, about a minute)\n", distribution)
-	sources, err := aptSources(ctx, distribution)
+	sources, err := AptSources(ctx, distribution)
 	if err != nil {
 		return box{}, err
 	}
@@ -129,8 +129,8 @@ func (l *Lab) boxPackages() ([]string, error) {
 	return out, nil
 }
 
-// aptSources returns a distribution's sources.list lines, using this machine's mirrors.
-func aptSources(ctx context.Context, distribution string) ([]string, error) {
+// AptSources returns a distribution's sources.list lines, using this machine's mirrors.
+func AptSources(ctx context.Context, distribution string) ([]string, error) {
 	if _, err := Run(ctx, "apt-get", "update", "--quiet"); err != nil {
 		return nil, fmt.Errorf("lab: refresh the package lists: %w", err)
 	}

@@ -154,6 +154,8 @@ func (l *Lab) awaitLoginAt(ctx context.Context, h Host, limit time.Duration) err
 	if err != nil {
 		return err
 	}
+	verify, known := config.HostKeyCallback, net.JoinHostPort(h.Address, "22")
+	config.HostKeyCallback = func(_ string, remote net.Addr, key ssh.PublicKey) error { return verify(known, remote, key) }
 	h.Address = l.Reach(ctx, h)
 	patience := 3 * time.Second // grows with each try: key exchange is slow under emulation
 	return Await(ctx, "a login on "+h.Name, limit, func(ctx context.Context) error {

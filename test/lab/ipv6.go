@@ -76,6 +76,9 @@ func (l *Lab) Reach(ctx context.Context, h Host) string {
 		if _, err := l.Exec(ctx, h.Name, "test", "-e", withoutIPv4); err == nil {
 			return h.IPv6Address()
 		}
+		if address, err := l.Exec(ctx, h.Name, "cat", addressFile); err == nil {
+			return string(address)
+		}
 	}
 	return h.Address
 }

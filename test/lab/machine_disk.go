@@ -43,7 +43,7 @@ func (l *Lab) ensureDisk(ctx context.Context, log io.Writer, m Machine) (string,
 		return dir, nil
 	}
 	fmt.Fprintf(log, "lab: building the disk of %s from packages of %s (once, some minutes)\n", m.Name, l.Distribution)
-	sources, err := aptSources(ctx, l.Distribution)
+	sources, err := AptSources(ctx, l.Distribution)
 	if err != nil {
 		return "", err
 	}
