@@ -28,7 +28,7 @@ func Configure(k *node.Kit, ih inventory.Host) phase.Phase {
 	p := configureWithPeers(k, "balancer", ih, node.RetiringBalancers(k.Cluster, k.Facts))
 	configure := p.Do
 	p.Do = func(ctx context.Context) error {
-		if err := warnDroppedPeers(ctx, k.Session, ih); err != nil {
+		if err := warnDroppedPeers(ctx, k.Session, ih, k.MovedFrom); err != nil {
 			return err
 		}
 		return configure(ctx)
@@ -38,7 +38,7 @@ func Configure(k *node.Kit, ih inventory.Host) phase.Phase {
 
 // warnDroppedPeers warns about keepalived peers that are no longer in the inventory. They stop
 // receiving VRRP advertisements, so any that still run take the VIP too.
-func warnDroppedPeers(ctx context.Context, s *session.Session, ih inventory.Host) error {
+func warnDroppedPeers(ctx context.Context, s *session.Session, ih inventory.Host, movedFrom []string) error {
 	before, err := s.On(ih.Name).ReadFile(ctx, templates.KeepalivedPath)
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil
@@ -48,7 +48,7 @@ func warnDroppedPeers(ctx context.Context, s *session.Session, ih inventory.Host
 	}
 	for _, address := range templates.KeepalivedPeers(before) {
 		known := slices.ContainsFunc(s.Cluster.Spec.Hosts, func(o inventory.Host) bool { return o.IP().String() == address })
-		if !known && !net.ParseIP(address).IsLoopback() {
+		if !known && !slices.Contains(movedFrom, address) && !net.ParseIP(address).IsLoopback() {
 			phase.Tell(ctx, fmt.Sprintf("%s was a balancer and is no longer in the inventory: while its keepalived runs, it also holds %s\n  power it off or, if both daemons serve nothing else, run there as root: systemctl disable --now keepalived haproxy",
 				address, s.Cluster.Spec.LoadBalancer.VIP))
 		}

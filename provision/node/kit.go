@@ -27,6 +27,7 @@ type Kit struct {
 	// BackupSecrets are the keys that new hosts must get to read a backup's data. See StartsFromBackup.
 	BackupSecrets *Secrets
 	Facts         map[string]HostFacts // by host
+	MovedFrom     []string             // the former addresses of hosts; set by migrate addresses
 	renderCache   sync.Map             // cache of kubeadm documents and network manifests
 	// Deprecated: pass bundle.PurposeEtcdStep to ImagesWith.
 	NeedsEtcdStep bool

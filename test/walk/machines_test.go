@@ -258,7 +258,9 @@ func TestNewAddresses(t *testing.T) {
 		o.says("status", o.Status(o.Current()).Causes[0].Command, moveHosts)
 		o.refuses("recover INVENTORY", o.Current(), moveHosts)
 		o.says("the plan", o.plans(moveHosts), "with every acknowledged write")
-		o.must(moveHosts)
+		if o.must(moveHosts); strings.Contains(fmt.Sprint(o.Said), "was a balancer") {
+			t.Errorf("a moved balancer counts as dropped: %s", o.Said)
+		}
 		o.wantPass()
 		for _, line := range []string{moveHosts, "apply INVENTORY"} {
 			if o.must(line); o.changed {

@@ -70,6 +70,9 @@ func (c *change) survey(ctx context.Context) error {
 	if err := c.requireOwnHosts(ctx); err != nil {
 		return err
 	}
+	for _, h := range c.hosts {
+		c.MovedFrom = append(c.MovedFrom, texts(h.former)...)
+	}
 	c.whole = c.Only(func(inventory.Host) bool { return true })
 	_, bare := c.SplitByInService(c.Cluster.Spec.Hosts)
 	for _, ih := range bare {
@@ -129,7 +132,7 @@ func (c *change) view(old []inventory.Host) *node.Kit {
 		}
 	}
 	s.ExpectMembers(s.Cluster)
-	return &node.Kit{Session: s, Facts: c.Facts, StartingPoint: c.StartingPoint}
+	return &node.Kit{Session: s, Facts: c.Facts, MovedFrom: c.MovedFrom, StartingPoint: c.StartingPoint}
 }
 
 // quorumPatience covers the boot of the masters that have kept their addresses.
