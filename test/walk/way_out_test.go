@@ -1,0 +1,150 @@
+package walk
+
+import (
+	"errors"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/ha-install/ha-install/inventory"
+	"github.com/ha-install/ha-install/test/clusters"
+)
+
+// Random walks have found these.
+func TestStatusNamesAWayOut(t *testing.T) {
+	t.Parallel()
+	takeAll(t, []sequence{
+		{"after a recovery without two masters", threeMasters, func(_ *testing.T, o *Operator) {
+			o.PowerOff("cp-1")
+			o.PowerOff("cp-3")
+		}},
+		{"with one master off and one reinstalled", Layouts[4], func(_ *testing.T, o *Operator) {
+			o.Reinstall("cp-2")
+			o.PowerOff("cp-3")
+		}},
+		{"with two masters left", threeMasters, func(_ *testing.T, o *Operator) {
+			o.PowerOff("cp-3")
+			o.must("remove --dead INVENTORY cp-3")
+			o.Drop("cp-3")
+		}},
+		{"when a master dies during a restore", threeMasters, func(_ *testing.T, o *Operator) {
+			o.killAfter("restore INVENTORY --from "+o.Backup(), "cp-3: push")
+			o.PowerOff("cp-1")
+		}},
+		{"when masters are reinstalled during a restore", threeMasters, func(_ *testing.T, o *Operator) {
+			o.killAfter("restore INVENTORY --from "+o.Backup(), "exchange")
+			o.Reinstall("cp-1")
+			o.Reinstall("cp-3")
+		}},
+		{"after a restore during a change of the endpoint", threeMasters, func(_ *testing.T, o *Operator) {
+			from := o.Backup()
+			o.toOtherVIP()
+			o.killAfter("migrate endpoint INVENTORY", "cp-1: names")
+			o.must("restore INVENTORY --from " + from)
+		}},
+		{"when the inventory is ahead of the cluster", threeMasters, func(_ *testing.T, o *Operator) {
+			o.Edit(useCilium)
+			o.Reinstall("cp-2")
+		}},
+		{"when a master dies while another is a learner", threeMasters, func(_ *testing.T, o *Operator) {
+			o.AddMaster()
+			learns := func(votes []string) bool { return slices.Contains(votes, "cp-4 learner") }
+			if err := o.Run("ha-install apply INVENTORY", o.Current(), Kill{When: learns}); !errors.Is(err, ErrKilled) {
+				o.t.Fatalf("cp-4 was never a learner: %v", err)
+			}
+			o.Reinstall("cp-1")
+		}},
+		{"when a rack is lost during a rotation", threeMasters, func(_ *testing.T, o *Operator) {
+			o.killAfter(beginRotation, "cp-3: record")
+			for _, name := range []string{"lb-1", "cp-2", "w-1"} {
+				o.PowerOff(name)
+			}
+		}},
+		{"with a dead worker and a reinstalled master", threeMasters, func(_ *testing.T, o *Operator) {
+			o.PowerOff("w-1")
+			o.Reinstall("cp-1")
+		}},
+		{"with a dead worker and a master that has begun to join", threeMasters, func(_ *testing.T, o *Operator) {
+			o.killAfter("apply INVENTORY", o.AddMaster()+": software")
+			o.PowerOff("w-1")
+		}},
+		{"when the VIP's holder dies while its standby is stopped", threeMasters, func(_ *testing.T, o *Operator) {
+			o.Edit(func(c *inventory.Cluster) {
+				const vip = "198.51.100.101"
+				c.Spec.Endpoint, c.Spec.LoadBalancer = inventory.Endpoint{Host: vip, Port: 8443}, inventory.LoadBalancer{Mode: inventory.BalancerMasters, VIP: vip, VirtualRouterID: 51}
+			})
+			o.killAfter("migrate endpoint INVENTORY", "lb-1: introduce")
+			o.PowerOff("lb-1")
+		}},
+		{"with two masters and an interrupted end of a CA rotation", threeMasters, func(_ *testing.T, o *Operator) {
+			o.must(beginRotation)
+			o.killAfter(finishRotation, "certificates")
+			o.PowerOff("cp-3")
+			o.must("remove --dead INVENTORY cp-3")
+			o.Drop("cp-3")
+		}},
+		{"and no certificate is renewed without the CA that a reset has taken", threeMasters, func(_ *testing.T, o *Operator) {
+			o.killAfter("reset INVENTORY", "lb-1: reset")
+			o.refuses("certs renew --all INVENTORY", o.Current(), "ha-install reset INVENTORY")
+		}},
+		{"when a restore has brought a removed Node into a change of the endpoint", threeMasters, func(_ *testing.T, o *Operator) {
+			o.toOtherVIP()
+			o.must("migrate endpoint INVENTORY")
+			from := o.Backup()
+			o.must("remove INVENTORY w-1")
+			o.Drop("w-1")
+			o.must("restore INVENTORY --from " + from)
+		}},
+		{"and a restore refuses an endpoint that is neither the old nor the new one", threeMasters, func(_ *testing.T, o *Operator) {
+			o.toOtherVIP()
+			o.must("migrate endpoint INVENTORY")
+			third := edited(o.Current(), func(c *inventory.Cluster) { c.Spec.Endpoint.Port++ })
+			o.refuses("restore INVENTORY --from "+o.Backup(), third, "is being changed")
+		}},
+		{"when quorum is lost while the VIP moves to the masters", threeMasters, func(_ *testing.T, o *Operator) {
+			o.killAfter(strings.TrimPrefix(moveEndpoint(o, Move{Which: 1}), "ha-install "), "cp-1: balancer")
+			o.PowerOff("cp-2")
+			o.PowerOff("cp-3")
+		}},
+		{"when the only spare host is a master that was half removed", fourMasters, func(_ *testing.T, o *Operator) {
+			o.killAfter("remove INVENTORY cp-4", "remove-member")
+			o.PowerOff("cp-2")
+		}},
+		{"when a reboot has stopped at a master that was half removed", Layouts[4], func(_ *testing.T, o *Operator) {
+			o.killAfter("remove INVENTORY cp-4", "retire")
+			o.killAfter("reboot INVENTORY", "record")
+		}},
+		{"and two masters do not begin to add IPv6", threeMasters, func(_ *testing.T, o *Operator) {
+			o.must("remove --force INVENTORY cp-3")
+			o.Drop("cp-3")
+			o.refuses("migrate network INVENTORY", clusters.DualStack(o.Current()), "needs three masters")
+		}},
+		{"when a reset has missed one master", fourMasters, func(t *testing.T, o *Operator) {
+			if err := o.Run("ha-install reset INVENTORY", inventory.WithoutHost(o.Current(), "cp-4"), Kill{}); err != nil {
+				t.Fatal(err)
+			}
+		}},
+		{"and an upgrade spares the last balancer", threeMasters, func(_ *testing.T, o *Operator) {
+			o.PowerOff("lb-1")
+			o.WayOut()
+			o.toWantedVersion()
+			o.must("upgrade INVENTORY")
+			o.says("upgrade", o.Said, "lb-2 keeps its older packages")
+		}},
+		{"with a dead worker and no cluster", threeMasters, func(_ *testing.T, o *Operator) {
+			o.must("reset INVENTORY")
+			o.PowerOff("w-1")
+			o.refuses("recover INVENTORY", o.Current(), "no master that answers has the files of a control plane")
+		}},
+		{"when a reboot follows an interrupted move to dual stack", threeMasters, func(_ *testing.T, o *Operator) {
+			o.use(clusters.DualStack(o.Current()))
+			o.must("reboot INVENTORY w-1")
+			o.must("migrate network INVENTORY")
+		}},
+		{"and no master leaves while another has lost its files", fourMasters, func(_ *testing.T, o *Operator) {
+			o.Reinstall("cp-2")
+			o.refuses("remove INVENTORY cp-4", o.Current(), "run: ha-install replace INVENTORY cp-2")
+			o.refuses("etcd defragment --all INVENTORY", o.Current(), "cp-2 has no etcd")
+		}},
+	})
+}
