@@ -54,7 +54,7 @@ func TestANewAddressIsNamedUnlessTheHostIsBeingReplaced(t *testing.T) {
 	h := hostNamed(c, "cp-3")
 	s := checkedHost{c, &Options{}, h, healthy(h)}
 	s.facts.Journal, s.facts.NodeIP = "lab", netip.MustParseAddr("10.0.0.99")
-	if v := decideInternalAddress(s)[0]; v.Severity != Error || !strings.Contains(v.Fix, "ha-install replace INVENTORY cp-3") {
+	if v := decideInternalAddress(s)[0]; v.Severity != Error || !strings.Contains(v.Fix, "ha-install migrate addresses INVENTORY") {
 		t.Errorf("%+v", v)
 	}
 	s.opt.Replaced = []string{"cp-3"}

@@ -131,7 +131,7 @@ func TestConfigFor(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			if d := cmp.Diff(c.want, got, cmpopts.IgnoreFields(Config{}, "Name", "ConnectTimeout", "KeepAlive", "Patience")); d != "" {
+			if d := cmp.Diff(c.want, got, cmp.AllowUnexported(Config{}), cmpopts.IgnoreFields(Config{}, "Name", "ConnectTimeout", "KeepAlive", "Patience")); d != "" {
 				t.Error(d)
 			}
 			if got.Name != "cp-1" || got.ConnectTimeout == 0 || got.KeepAlive == 0 || got.Patience == 0 {
