@@ -47,27 +47,26 @@ type rollingReboot struct {
 
 // Workflow reboots the hosts. If a run on the same hosts was interrupted, it finishes that one.
 func Workflow(o Options) session.Workflow {
-	var r *rollingReboot
-	w := node.OnRunningCluster(verb, func(ctx context.Context, k *node.Kit) ([]phase.Stage, error) {
-		r = &rollingReboot{Kit: k, Options: o, drainer: &cordon.Drainer{Session: k.Session, Owner: verb, Options: o.Drain, Workloads: o.Workloads}}
-		if err := r.begin(ctx); err != nil {
-			return nil, err
-		}
-		if err := r.requireOutageAccepted(ctx); err != nil {
-			return nil, err
-		}
-		return append(r.stages(r.workAhead(ctx)), r.adviseCatchUp()...), nil
-	})
-	open := w.Open
-	w.Open = func(ctx context.Context, s *session.Session) (session.Job, error) {
+	return session.Workflow{Verb: verb, Open: func(ctx context.Context, s *session.Session) (session.Job, error) {
 		if err := s.LeaveOutByName(o.Without); err != nil {
 			return session.Job{}, err
 		}
-		job, err := open(ctx, s)
+		r := &rollingReboot{Options: o, drainer: &cordon.Drainer{Session: s, Owner: verb, Options: o.Drain, Workloads: o.Workloads}}
+		job, err := node.OnRunningCluster(verb, r.decide).Open(ctx, s)
 		job.KeepsMasters = func() bool { return !slices.ContainsFunc(r.waiting(), isMaster) }
 		return job, err
+	}}
+}
+
+func (r *rollingReboot) decide(ctx context.Context, k *node.Kit) ([]phase.Stage, error) {
+	r.Kit = k
+	if err := r.begin(ctx); err != nil {
+		return nil, err
 	}
-	return w
+	if err := r.requireOutageAccepted(ctx); err != nil {
+		return nil, err
+	}
+	return append(r.stages(r.workAhead(ctx)), r.adviseCatchUp()...), nil
 }
 
 func (r *rollingReboot) stages(work rehearse.Work) []phase.Stage {
