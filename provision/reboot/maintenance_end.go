@@ -35,6 +35,7 @@ func EndMaintenance(o MaintenanceOptions) session.Workflow {
 		r := &comeback{maintenance: newMaintenance(&node.Kit{Session: s}, o)}
 		return session.Job{
 			Begin: r.begin, Stages: r.start, Then: r.finish,
+			Safe:    func() bool { return !isNode(o.Host) }, // a restore cannot end without a balancer
 			Preview: func(context.Context) ([]phase.Stage, error) { return r.proofs(), nil },
 		}, s.RequireAll()
 	}}
@@ -44,7 +45,7 @@ func EndMaintenance(o MaintenanceOptions) session.Workflow {
 type comeback struct {
 	*maintenance
 	due     bool
-	urgent  bool // there is no quorum
+	urgent  bool // there is no quorum, or a restore is unfinished
 	removed bool // an interrupted remove has taken its member or its files
 }
 
@@ -60,7 +61,7 @@ func (r *comeback) begin(ctx context.Context) (err error) {
 		return nil
 	}
 	v := r.Etcd.ProbeSettled(ctx, etcd.Options{ReadOnly: true, NoSpace: true})
-	if r.urgent = !v.State.HasQuorum(); r.urgent {
+	if r.urgent = !v.State.HasQuorum() || r.Admission().Has(gatekeeper.Restore); r.urgent {
 		err = r.Survey(ctx)
 	} else if r.Kit, err = node.Open(ctx, r.Session); err == nil {
 		err = r.FindStartingPoint(ctx)
@@ -102,7 +103,7 @@ func (r *comeback) start() []phase.Stage {
 		return []phase.Stage{phase.Chain(hold.Lift(r.Session, r.Host), r.forget(), phase.Announce("report", text, nil))}
 	}
 	if r.urgent {
-		text := "warning: etcd has no quorum, so " + r.Host.Name + " starts without checks and repairs; run ha-install apply INVENTORY afterwards"
+		text := "warning: etcd has no quorum or is being rebuilt, so " + r.Host.Name + " starts without checks and repairs; run ha-install apply INVENTORY afterwards"
 		return []phase.Stage{phase.Chain(phase.Announce("urgent", text, nil), start, hold.Release(r.Session, r.Host, hold.Keepalived))}
 	}
 	own := func(f preflight.Finding) bool { return f.Host == r.Host.Name }

@@ -150,6 +150,25 @@ func TestMaintenanceAmongOtherVerbs(t *testing.T) {
 			o.must(beginOnMaster)
 			o.killAfter("remove INVENTORY cp-1", "remove-member")
 		}},
+		{"the other balancer dies, and a master is reinstalled", threeMasters, func(_ *testing.T, o *Operator) {
+			o.must("maintenance begin INVENTORY lb-2")
+			o.PowerOff("lb-1")
+			o.Reinstall("cp-2")
+			o.says("status", o.Status(o.Current()).Causes[0].Command, "maintenance end INVENTORY lb-2")
+		}},
+		{"the other balancer dies, and quorum is lost", threeMasters, func(_ *testing.T, o *Operator) {
+			o.must("maintenance begin INVENTORY lb-2")
+			o.PowerOff("lb-1")
+			o.Reinstall("cp-2")
+			o.Reinstall("cp-3")
+		}},
+		{"the other balancer dies during a recovery", threeMasters, func(_ *testing.T, o *Operator) {
+			o.must("maintenance begin INVENTORY lb-2")
+			o.Reinstall("cp-2")
+			o.Reinstall("cp-3")
+			o.killAfter("recover INVENTORY", "start-api")
+			o.PowerOff("lb-1")
+		}},
 		{"a worker sits out an upgrade", threeMasters, func(_ *testing.T, o *Operator) {
 			o.must("maintenance begin INVENTORY w-1")
 			o.toWantedVersion()

@@ -111,7 +111,7 @@ var table = map[string]string{
 	"certs turn":                       ". | . . . . . . . | . X . . . . . . . . | . . . . . . .",
 	"reboot":                           "X | w X X w w X X | X X w X X w w w w R | . . . . . L w",
 	"maintenance begin":                "X | X X X X X X X | X X X X X X X X X w | . . . . . L w",
-	"maintenance end":                  "X | w X X X X X X | X X X w X w w w w w | . . . . . R R",
+	"maintenance end":                  "X | w X X X X X X | X L X w X w w w w w | . . . . . R R",
 	"shutdown":                         "X | X X X w w w X | X X X R X X X X X w | . . . . . w w",
 	"start":                            "X | X X X w X X X | X X X R w w w w w w | . . . . . w w",
 	"drill":                            "X | w w X w w w X | X X w X w w w w w w | . . . . . X X",
