@@ -161,6 +161,23 @@ func kubeadmWrites(name string) bool {
 		slices.Contains(layout.MasterCredentials, name) || slices.Contains(layout.MasterCredentials, certificate)
 }
 
+// carryNewKey serves a new cluster from an adopted one's inventory, as after a reset. Its API servers
+// look for their encryption key in a file of the user's. If no master has that, it gets the generated key.
+func (k *Kit) carryNewKey(ctx context.Context) error {
+	if !k.Cluster.IsAdopted() || templates.CarriedBy(k.Cluster).Encryption == "" {
+		return nil
+	}
+	file := templates.CarriedBy(k.Cluster).Encryption
+	with, err := k.Where(ctx, k.Cluster.ControlPlanes(), func(ctx context.Context, _ inventory.Host, h host.Host) (bool, error) {
+		there, err := h.Stat(ctx, file)
+		return len(there) > 0, err
+	})
+	if err == nil && len(with) == 0 {
+		k.Secrets.Carried = []templates.File{{Path: file, Mode: 0o600, Content: k.Secrets.Encryption, Secret: true}}
+	}
+	return err
+}
+
 // encryptionInForce returns the carried EncryptionConfiguration without its comments and layout.
 func encryptionInForce(carried *templates.Carried, files []templates.File) ([]byte, error) {
 	if carried.Encryption == "" {

@@ -95,7 +95,7 @@ func EnsureSecrets(k *Kit) phase.Phase {
 				return err
 			}
 			k.Secrets = &Secrets{CA: ca, Encryption: templates.EncryptionConfig(key), generated: generated}
-			return nil
+			return k.carryNewKey(ctx)
 		},
 		Explain: func(ctx context.Context) ([]phase.Change, error) { return explainSecrets(ctx, k) },
 	}
