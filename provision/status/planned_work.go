@@ -46,8 +46,9 @@ func (c *evaluation) withPlannedWork(faults []Cause) []Cause {
 // precedesRepairs reports whether other commands wait for a host that is out of service.
 func (c *evaluation) precedesRepairs(h HostStatus, a gatekeeper.Absence) bool {
 	rebuilds := c.st.found.Has(gatekeeper.Restore) || c.st.found.Has(gatekeeper.Reset)
-	if h.Role == inventory.RoleLoadBalancer { // no host can join without the endpoint
-		return !c.st.found.Has(gatekeeper.Reset) && h.SSH == OK && !slices.ContainsFunc(c.st.Hosts, func(o HostStatus) bool { return o.HoldsVIP })
+	if h.Role == inventory.RoleLoadBalancer { // a join needs the endpoint, and a reboot needs a second balancer
+		served := slices.ContainsFunc(c.st.Hosts, func(o HostStatus) bool { return o.HoldsVIP })
+		return !c.st.found.Has(gatekeeper.Reset) && (h.SSH == OK && !served || c.st.found.Has(gatekeeper.Reboot))
 	}
 	return h.Role == inventory.RoleControlPlane && (h.SSH != OK || !rebuilds && (!a.Runs || c.st.Quorum.State.HasQuorum()))
 }
