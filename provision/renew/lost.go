@@ -94,6 +94,16 @@ func (r *renewal) decideFilesOnly(v quorum.Verdict) error {
 	return nil
 }
 
+// mayRun decides where the gatekeeper limits a renewal. While the endpoint moves to the masters, the nodes that
+// still use the old one reach only the API server of the VIP's holder, and its restart would cut them off.
+func (r *renewal) mayRun() bool {
+	if r.Admission().Limit.State != gatekeeper.EndpointChange {
+		return r.cannotWait()
+	}
+	former := r.Cluster.Former()
+	return r.cannotWait() || former == nil || former.Spec.LoadBalancer.Mode != inventory.BalancerDedicated || r.Cluster.Spec.LoadBalancer.Mode != inventory.BalancerMasters
+}
+
 // cannotWait reports whether a certificate has expired or is damaged. No other command would run then.
 func (r *renewal) cannotWait() bool {
 	return len(r.hostsWhere(r.Cluster.Nodes(), func(n hostRenewal) bool { return n.anyExpired || n.kubeletDamaged || len(n.damaged) > 0 })) > 0

@@ -22,7 +22,7 @@ func Workflow(o Options) session.Workflow {
 			return session.Job{}, err
 		}
 		r := newRenewal(s, o)
-		return session.Job{Hosts: r.Session, Without: o.Lost, Begin: r.begin, Safe: r.cannotWait, Stages: r.stages, Inputs: r.PlanInputs}, nil
+		return session.Job{Hosts: r.Session, Without: o.Lost, Begin: r.begin, Safe: r.mayRun, Stages: r.stages, Inputs: r.PlanInputs}, nil
 	}}
 }
 

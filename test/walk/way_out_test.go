@@ -10,6 +10,13 @@ import (
 	"github.com/ha-install/ha-install/test/clusters"
 )
 
+func (o *Operator) toVIPOnMasters() {
+	o.Edit(func(c *inventory.Cluster) {
+		const vip = "198.51.100.101"
+		c.Spec.Endpoint, c.Spec.LoadBalancer = inventory.Endpoint{Host: vip, Port: 8443}, inventory.LoadBalancer{Mode: inventory.BalancerMasters, VIP: vip, VirtualRouterID: 51}
+	})
+}
+
 // Random walks have found these.
 func TestStatusNamesAWayOut(t *testing.T) {
 	t.Parallel()
@@ -69,10 +76,7 @@ func TestStatusNamesAWayOut(t *testing.T) {
 			o.PowerOff("w-1")
 		}},
 		{"when the VIP's holder dies while its standby is stopped", threeMasters, func(_ *testing.T, o *Operator) {
-			o.Edit(func(c *inventory.Cluster) {
-				const vip = "198.51.100.101"
-				c.Spec.Endpoint, c.Spec.LoadBalancer = inventory.Endpoint{Host: vip, Port: 8443}, inventory.LoadBalancer{Mode: inventory.BalancerMasters, VIP: vip, VirtualRouterID: 51}
-			})
+			o.toVIPOnMasters()
 			o.killAfter("migrate endpoint INVENTORY", "lb-1: introduce")
 			o.PowerOff("lb-1")
 		}},
@@ -140,6 +144,29 @@ func TestStatusNamesAWayOut(t *testing.T) {
 			o.use(clusters.DualStack(o.Current()))
 			o.must("reboot INVENTORY w-1")
 			o.must("migrate network INVENTORY")
+		}},
+		{"and no renewal cuts nodes off from the old endpoint", threeMasters, func(_ *testing.T, o *Operator) {
+			o.toVIPOnMasters()
+			o.killAfter("migrate endpoint INVENTORY", "lb-1: introduce")
+			o.refuses("certs renew --all INVENTORY", o.Current(), "run: ha-install migrate endpoint INVENTORY")
+		}},
+		{"when a worker is reinstalled during a change of the endpoint", threeMasters, func(_ *testing.T, o *Operator) {
+			o.toOtherVIP()
+			o.killAfter("migrate endpoint INVENTORY", "cp-1: names")
+			o.Reinstall("w-1")
+		}},
+		{"after a shutdown with an inventory that is ahead", threeMasters, func(_ *testing.T, o *Operator) {
+			o.Edit(useCilium)
+			o.must("shutdown INVENTORY")
+			o.powerReturns(nil)
+		}},
+		{"when an interrupted reboot needs the balancer that is out of service", threeMasters, func(_ *testing.T, o *Operator) {
+			o.killAfter("reboot INVENTORY", "w-1: uncordon")
+			o.must("maintenance begin INVENTORY lb-1")
+		}},
+		{"on a new cluster from an adopted one's inventory", Layouts[7], func(_ *testing.T, o *Operator) {
+			o.must("reset INVENTORY", "apply INVENTORY")
+			o.PowerOff("cp-3")
 		}},
 		{"and no master leaves while another has lost its files", fourMasters, func(_ *testing.T, o *Operator) {
 			o.Reinstall("cp-2")

@@ -104,7 +104,7 @@ var table = map[string]string{
 	"migrate endpoint":                 "X | w R R R X X X | X X w X X L R X X w | L R . . . X X",
 	"migrate network":                  "X | w X X . R R X | X X w X X X X R R w | . . . . . X X",
 	"migrate addresses":                "X | R X L L X X X | R R X . w w w w w w | . . . . . . .",
-	"certs renew":                      "X | w X X w w w X | w L w w X L w w w w | . . . . . X w",
+	"certs renew":                      "X | w X X w w w X | w L w w X L L w w w | . . . . . X w",
 	"certs rotate-ca":                  "X | w X X X w X X | X X w X X R X X X w | R . . . . X X",
 	"certs rotate-encryption-key":      "X | w X X w w w X | X X w X X w X w w w | . . R . . X w",
 	"certs rotate-service-account-key": "X | w X X w w w X | X X w X X w X w w w | . . . R . X X",
@@ -113,7 +113,7 @@ var table = map[string]string{
 	"maintenance begin":                "X | X X X X X X X | X X X X X X X X X w | . . . . . L w",
 	"maintenance end":                  "X | w X X X X X X | X L X w X w w w w w | . . . . . R R",
 	"shutdown":                         "X | X X X w w w X | X X X R X X X X X w | . . . . . w w",
-	"start":                            "X | X X X w X X X | X X X R w w w w w w | . . . . . w w",
+	"start":                            "X | X X X w w w X | X X X R w w w w w w | . . . . . w w",
 	"drill":                            "X | w w X w w w X | X X w X w w w w w w | . . . . . X X",
 	"etcd defragment":                  "X | w X w w w w w | X X w w X w w w w w | . . . . . X w",
 	"etcd move-leader":                 "X | w X w w w w w | X X w w X w w w w w | . . . . . w w",
@@ -194,7 +194,7 @@ func (found Found) refusal(verb string, f Finding) error {
 		return found.OnlyAddresses(f.Refusal)
 	}
 	ahead := f.State >= OtherEndpoint && f.State <= OtherPodNetwork && found.Applied != nil && found.Superseded == nil && !found.Has(AddIPv6)
-	if !ahead || verb != "replace" && verb != "recover" && verb != "remove" || !errors.As(f.Refusal, &conflict) {
+	if !ahead || !slices.Contains([]string{"replace", "recover", "remove", "start", "maintenance end"}, verb) || !errors.As(f.Refusal, &conflict) {
 		return f.Refusal
 	}
 	return &failure.ConflictError{
