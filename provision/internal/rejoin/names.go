@@ -46,7 +46,10 @@ func UpdateBalancers(k *node.Kit) []phase.Stage {
 	if e := k.EndpointChange(); e != nil && e.Stage == state.EndpointMoving {
 		return append(BothEndpoints(k), balancer.Stages(k)...)
 	}
-	return []phase.Stage{balancer.Update(k, balancer.NewcomersLast(k.Cluster.Balancers(), k.Facts))}
+	balancers := slices.DeleteFunc(k.Cluster.Balancers(), func(ih inventory.Host) bool { // a joining master may lack HAProxy
+		return ih.Role == inventory.RoleControlPlane && !k.Facts[ih.Name].Balances && !k.Facts[ih.Name].Marker.Established
+	})
+	return []phase.Stage{balancer.Update(k, balancer.NewcomersLast(balancers, k.Facts))}
 }
 
 // Names changes the names of each master's API server, which loads its certificate without a restart.
