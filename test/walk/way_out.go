@@ -143,10 +143,6 @@ func (o *Operator) follow(line string) string {
 		o.PowerOff(name[1])
 		return ""
 	}
-	if names, _, found := strings.Cut(err.Error(), " belong to no running cluster yet\n"); found && strings.HasPrefix(run, "remove them from the inventory") && !strings.Contains(names, "cp-") {
-		o.Drop(strings.Split(names, ", ")...)
-		return line
-	}
 	if flag := moreFlags.FindStringSubmatch(run); flag != nil && strings.HasPrefix(line, migrateAddresses) {
 		return line + " " + flag[1]
 	}

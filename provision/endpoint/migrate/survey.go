@@ -16,6 +16,7 @@ import (
 	"github.com/ha-install/ha-install/provision/controlplane"
 	"github.com/ha-install/ha-install/provision/failure"
 	"github.com/ha-install/ha-install/provision/host"
+	"github.com/ha-install/ha-install/provision/internal/gatekeeper"
 	"github.com/ha-install/ha-install/provision/internal/repoint"
 	"github.com/ha-install/ha-install/provision/internal/unlisted"
 	"github.com/ha-install/ha-install/provision/kube"
@@ -184,8 +185,15 @@ func refuseChange(from running, c *inventory.Cluster) error {
 	return nil
 }
 
+// requireAllJoined lets an interrupted change go on without bare workers, because apply joins none until then.
 func (m *move) requireAllJoined() error {
-	if _, bare := m.SplitByInService(m.Cluster.Nodes()); len(bare) > 0 {
+	if m.Admission().Has(gatekeeper.EndpointChange) {
+		_, bare := m.SplitByInService(m.Cluster.Workers())
+		for _, ih := range bare {
+			m.GoOnWithout(ih.Name, "it is not part of the cluster")
+		}
+	}
+	if _, bare := m.SplitByInService(m.Remaining(m.Cluster.Nodes())); len(bare) > 0 {
 		return &failure.ConflictError{
 			What: strings.Join(inventory.HostNames(bare), ", ") + " belong to no running cluster yet",
 			Why:  "a change of the endpoint does not join nodes",
