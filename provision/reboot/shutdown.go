@@ -83,7 +83,7 @@ func Shutdown(o ShutdownOptions) session.Workflow {
 			stages, err = c.shutDown(ctx)
 			return err
 		}
-		return session.Job{Begin: begin, Stages: func() []phase.Stage { return stages }}, c.requireHosts()
+		return session.Job{Begin: begin, KeepsMasters: func() bool { return true }, Stages: func() []phase.Stage { return stages }}, c.requireHosts()
 	}}
 }
 

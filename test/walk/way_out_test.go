@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"github.com/ha-install/ha-install/inventory"
+	"github.com/ha-install/ha-install/provision/layout"
 	"github.com/ha-install/ha-install/test/clusters"
 )
 
@@ -167,6 +168,17 @@ func TestStatusNamesAWayOut(t *testing.T) {
 		{"on a new cluster from an adopted one's inventory", Layouts[7], func(_ *testing.T, o *Operator) {
 			o.must("reset INVENTORY", "apply INVENTORY")
 			o.PowerOff("cp-3")
+		}},
+		{"when a worker dies, and a master that would balance has not joined", Layouts[3], func(_ *testing.T, o *Operator) {
+			joining := o.World.Host(o.AddMaster())
+			for point := 1; joining.Files[layout.MarkerFile].Content == nil; point++ {
+				_ = o.Run("ha-install apply INVENTORY", o.Current(), Kill{Point: point}) // it is killed
+			}
+			o.PowerOff("w-1")
+		}},
+		{"and no shutdown leaves a master running", threeMasters, func(_ *testing.T, o *Operator) {
+			o.killAfter(beginOnMaster, "cp-1: drain")
+			o.refuses("shutdown INVENTORY", o.Current(), "NOT stopped")
 		}},
 		{"and no master leaves while another has lost its files", fourMasters, func(_ *testing.T, o *Operator) {
 			o.Reinstall("cp-2")

@@ -112,7 +112,7 @@ var table = map[string]string{
 	"reboot":                           "X | w X X w w X X | X X w X X w w w w R | . . . . . L w",
 	"maintenance begin":                "X | X X X X X X X | X X X X X X X X X w | . . . . . L w",
 	"maintenance end":                  "X | w X X X X X X | X L X w X w w w w w | . . . . . R R",
-	"shutdown":                         "X | X X X w w w X | X X X R X X X X X w | . . . . . w w",
+	"shutdown":                         "X | X X X w w w X | X X X R X X X X X w | . . . . . L w",
 	"start":                            "X | X X X w w w X | X X X R w w w w w w | . . . . . w w",
 	"drill":                            "X | w w X w w w X | X X w X w w w w w w | . . . . . X X",
 	"etcd defragment":                  "X | w X w w w w w | X X w w X w w w w w | . . . . . X w",
