@@ -47,7 +47,7 @@ func (c *evaluation) withPlannedWork(faults []Cause) []Cause {
 func (c *evaluation) precedesRepairs(h HostStatus, a gatekeeper.Absence) bool {
 	rebuilds := c.st.found.Has(gatekeeper.Restore) || c.st.found.Has(gatekeeper.Reset)
 	if h.Role == inventory.RoleLoadBalancer { // a join needs the endpoint, and a reboot needs a second balancer
-		served := slices.ContainsFunc(c.st.Hosts, func(o HostStatus) bool { return o.HoldsVIP })
+		served := slices.ContainsFunc(c.st.Hosts, func(o HostStatus) bool { return o.HoldsVIP && !c.outOfService(o.Name) })
 		return !c.st.found.Has(gatekeeper.Reset) && (h.SSH == OK && !served || c.st.found.Has(gatekeeper.Reboot))
 	}
 	return h.Role == inventory.RoleControlPlane && (h.SSH != OK || !rebuilds && (!a.Runs || c.st.Quorum.State.HasQuorum()))
