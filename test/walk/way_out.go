@@ -131,7 +131,7 @@ func (o *Operator) follow(line string) string {
 		o.dropGone(line)
 		return ""
 	}
-	if gone := toDelete.FindStringSubmatch(err.Error()); gone != nil && strings.HasPrefix(line, "ha-install migrate endpoint --finish") {
+	if gone := toDelete.FindStringSubmatch(err.Error()); gone != nil && strings.Contains(line, " --finish") {
 		o.note("%s", gone[0])
 		for name := range strings.FieldsSeq(gone[1]) {
 			o.World.API.Remove("nodes", "", name)

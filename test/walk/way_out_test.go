@@ -180,6 +180,18 @@ func TestStatusNamesAWayOut(t *testing.T) {
 			o.killAfter(beginOnMaster, "cp-1: drain")
 			o.refuses("shutdown INVENTORY", o.Current(), "NOT stopped")
 		}},
+		{"when a host moves after an interrupted shutdown", threeMasters, func(_ *testing.T, o *Operator) {
+			o.killAfter("shutdown INVENTORY", "stop-api")
+			o.powerReturns(nil)
+			o.Renumber("lb-1")
+			o.must(moveHosts)
+		}},
+		{"when a balancer that is out of service holds the VIP", threeMasters, func(_ *testing.T, o *Operator) {
+			o.must("maintenance begin INVENTORY lb-1")
+			o.relocate()
+			o.must(moveHosts)
+			o.PowerOff("w-1")
+		}},
 		{"and no master leaves while another has lost its files", fourMasters, func(_ *testing.T, o *Operator) {
 			o.Reinstall("cp-2")
 			o.refuses("remove INVENTORY cp-4", o.Current(), "run: ha-install replace INVENTORY cp-2")

@@ -15,6 +15,7 @@ import (
 	"github.com/ha-install/ha-install/provision/apply"
 	"github.com/ha-install/ha-install/provision/balancer"
 	"github.com/ha-install/ha-install/provision/failure"
+	"github.com/ha-install/ha-install/provision/internal/gatekeeper"
 	"github.com/ha-install/ha-install/provision/internal/hold"
 	"github.com/ha-install/ha-install/provision/internal/repoint"
 	"github.com/ha-install/ha-install/provision/node"
@@ -78,8 +79,11 @@ func (c *change) beforeRebuild() []phase.Stage {
 // serve at it follow one at a time, behind the gates of any restart.
 func (c *change) underQuorum() (stages []phase.Stage) {
 	serving := c.where(movedHost.serves)
+	if c.Admission().Has(gatekeeper.Shutdown) { // if that was interrupted, it has left the API servers stopped
+		stages = append(stages, phase.InParallel(c.where(func(h movedHost) bool { return isMaster(h.Host) && !h.due() }), c.start))
+	}
 	if down := c.where(func(h movedHost) bool { return h.due() && !h.serves() }); len(down) > 0 {
-		stages = append([]phase.Stage{phase.InParallel(down, c.stop)}, c.bringBack(c.view(serving), down)...)
+		stages = append(append(stages, phase.InParallel(down, c.stop)), c.bringBack(c.view(serving), down)...)
 	}
 	for i, ih := range serving {
 		before := c.view(serving[i:])
