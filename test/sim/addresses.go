@@ -36,9 +36,15 @@ func (h *Host) bindsVRRP() bool {
 
 // reportAddress gives a Node's status the host's address, once the kubelet has that in its flags.
 func (h *Host) reportAddress(status kubeapi.Object) {
-	if all, _ := status["addresses"].([]any); h.moved && len(all) > 0 && strings.Contains(h.unit("kubelet.service").Flags, "--node-ip="+h.address) {
-		all[0] = kubeapi.Object{"type": "InternalIP", "address": h.address}
+	if !h.moved || !strings.Contains(h.unit("kubelet.service").Flags, "--node-ip="+h.address) {
+		return
 	}
+	all, _ := status["addresses"].([]any)
+	all = slices.DeleteFunc(all, func(a any) bool {
+		listed, _ := a.(kubeapi.Object)
+		return listed["type"] == "InternalIP" && listed["address"] != h.ipv6
+	})
+	status["addresses"] = append([]any{kubeapi.Object{"type": "InternalIP", "address": h.address}}, all...)
 }
 
 func (s *etcdServer) MemberUpdate(ctx context.Context, q *pb.MemberUpdateRequest) (r *pb.MemberUpdateResponse, err error) {
