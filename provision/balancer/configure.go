@@ -313,7 +313,7 @@ func Unshared(s *session.Session, hosts []inventory.Host) phase.Check {
 func NewcomersLast(balancers []inventory.Host, facts map[string]node.HostFacts) []inventory.Host {
 	ordered := slices.Clone(balancers)
 	slices.SortStableFunc(ordered, func(a, b inventory.Host) int {
-		switch x, y := facts[a.Name].Balances, facts[b.Name].Balances; {
+		switch x, y := facts[a.Name].KnownToPeers(a), facts[b.Name].KnownToPeers(b); {
 		case x == y:
 			return 0
 		case x:

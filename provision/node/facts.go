@@ -24,6 +24,8 @@ type HostFacts struct {
 	RouterID int // the VRRP router ID in that configuration
 	// advertised is the VIP in that configuration's adverts.
 	advertised string
+	// source is the address that those adverts come from.
+	source string
 	// foreignVRRP is set if ha-install did not write that configuration.
 	foreignVRRP bool
 	// HoldsVIP is read only when the set of balancers or the router ID changes.
@@ -46,4 +48,9 @@ type StartingPoint struct {
 	First inventory.Host
 	// InitStarted is set if kubeadm init has started on First.
 	InitStarted bool
+}
+
+// KnownToPeers reports whether the host is a balancer at the address that it has now.
+func (f HostFacts) KnownToPeers(ih inventory.Host) bool {
+	return f.Balances && (f.source == "" || f.source == ih.IP().String())
 }

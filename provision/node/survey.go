@@ -109,6 +109,8 @@ func ReadHostFacts(ctx context.Context, h host.Reader) (HostFacts, error) {
 		}
 		f.RouterID, f.foreignVRRP = parseRouterID(config), !hostfiles.HasHeader(config)
 		f.advertised = templates.KeepalivedSettings(config).VIP
+		_, rest, _ := strings.Cut(string(config), "unicast_src_ip ")
+		f.source, _, _ = strings.Cut(rest, "\n")
 	}
 	if _, ok := seen[layout.APIServerManifest]; ok {
 		pod, err := h.ReadFile(ctx, layout.APIServerManifest)

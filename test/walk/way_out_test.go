@@ -192,6 +192,10 @@ func TestStatusNamesAWayOut(t *testing.T) {
 			o.must(moveHosts)
 			o.PowerOff("w-1")
 		}},
+		{"when apply meets a balancer at a new address", threeMasters, func(_ *testing.T, o *Operator) {
+			o.Renumber("lb-1")
+			o.must("apply INVENTORY")
+		}},
 		{"and no master leaves while another has lost its files", fourMasters, func(_ *testing.T, o *Operator) {
 			o.Reinstall("cp-2")
 			o.refuses("remove INVENTORY cp-4", o.Current(), "run: ha-install replace INVENTORY cp-2")
