@@ -39,6 +39,9 @@ func (w *World) followIPv6(act string) {
 
 // keepsFlannel reports whether RunFlannel has given the host a pod, and restarts that after a reboot.
 func (h *Host) keepsFlannel() bool {
+	if h.moved && !h.off && h.active("kubelet.service") && h.w.runsFlannel() { // a change of addresses has deleted its pod
+		h.startFlannel()
+	}
 	if _, runs := h.Files[subnetFile]; runs || !h.active("kubelet.service") || h.w.API.Get("nodes", "", h.name) == nil || h.w.API.Get("pods", flannelName, h.name) == nil {
 		return runs
 	}
