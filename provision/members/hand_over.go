@@ -186,10 +186,10 @@ func (h *handOver) preview(context.Context) ([]phase.Stage, error) {
 	_, bare := h.SplitByInService(h.Remaining(h.Cluster.Nodes()))
 	return []phase.Stage{
 		phase.InSequence(bare, func(ih inventory.Host) phase.Phase {
-			return step("join", ih.Name, slices.Contains(h.Old, ih.Name), "joins first, by all phases of ha-install apply")
+			return step("join", ih.Name, slices.Contains(h.Old, ih.Name), "joins first, by all phases of apply")
 		}),
 		phase.InSequence(h.removals, func(r *removal) phase.Phase {
-			return step("remove", r.Host, !r.owned, "is then drained, removed and cleaned, by all phases of ha-install remove")
+			return step("remove", r.Host, !r.owned, "is then drained, removed and cleaned, by all phases of remove")
 		}),
 	}, nil
 }
