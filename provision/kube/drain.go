@@ -166,6 +166,7 @@ func (d *drainer) filter(p corev1.Pod) drain.PodDeleteStatus {
 	case d.listed && !known && toleratesCordon(&p):
 		return drain.MakePodDeleteStatusSkip()
 	case d.o.Force || known || p.DeletionTimestamp != nil:
+	case ref == nil && strings.HasPrefix(p.Namespace, probeNamespace+"-"): // a killed run has left its probe
 	case ref == nil:
 		d.unmanaged = append(d.unmanaged, BlockedPod{Namespace: p.Namespace, Name: p.Name, Why: "no controller would recreate it elsewhere"})
 	case ofDaemonSet(&p): // kubectl lets one through when its DaemonSet is gone
