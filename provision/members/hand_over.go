@@ -157,13 +157,22 @@ func (h *handOver) gone() (names []string) {
 	return names
 }
 
-func (h *handOver) run(ctx context.Context, run *phase.Runner) error {
+// join has no work once a removal has begun after it. Its proofs would stumble over the half-removed host.
+func (h *handOver) join(ctx context.Context, run *phase.Runner) error {
 	gone := h.gone()
+	if _, bare := h.SplitByInService(named(h.Cluster, h.With)); len(gone) > 0 && len(bare) == 0 {
+		return nil
+	}
 	k := &node.Kit{Session: h.Only(func(ih inventory.Host) bool { return !slices.Contains(gone, ih.Name) }), Bundle: h.Bundle}
 	join, err := apply.AfterRepair(ctx, k)
-	if err == nil {
-		err = run.Run(ctx, join)
+	if err != nil {
+		return err
 	}
+	return run.Run(ctx, join)
+}
+
+func (h *handOver) run(ctx context.Context, run *phase.Runner) error {
+	gone, err := h.gone(), h.join(ctx, run)
 	for i := 0; i < len(h.Old) && err == nil; i++ {
 		var r *removal
 		others := slices.DeleteFunc(slices.Concat(gone, h.Old[:i]), func(name string) bool { return name == h.Old[i] })
