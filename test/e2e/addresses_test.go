@@ -11,6 +11,7 @@ import (
 	"net/http"
 	"net/http/httptest"
 	"path/filepath"
+	"slices"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -81,12 +82,20 @@ func (r *rack) migrate(t *testing.T, more ...string) []string {
 	return append([]string{"migrate", "addresses", "--confirm", clusterName, "--backup-directory", t.TempDir(), r.inventory()}, more...)
 }
 
-// install measures a cluster without addons.
-func (r *rack) install(t *testing.T, path string) {
+// install measures a cluster without addons, and then adds the database.
+func (r *rack) install(t *testing.T, all tenants, edits ...func(document)) *ledger {
 	t.Helper()
-	done := ha(t, "apply", path)
+	all.hosts, all.edit = r.hosts, func(d document) {
+		for _, edit := range append(edits, r.edit) {
+			edit(d)
+		}
+	}
+	r.inventory = func() string { return all.inventory(t, lab.DefaultVersion) }
+	done := ha(t, "apply", all.inventory(t, lab.DefaultVersion, "storage", "operator", "database"))
 	done.want(t, 0)
 	r.installed = done.took
+	ha(t, "apply", r.inventory()).want(t, 0)
+	return startLedger(t, kubeconfigOf(t, r.inventory()))
 }
 
 func nodeUIDs(t *testing.T) string {
@@ -97,19 +106,27 @@ func nodeUIDs(t *testing.T) string {
 func renumberedWithTenants(t *testing.T) {
 	all := prepareTenants(t)
 	r := newRack(t, all.hosts)
-	all.edit, r.inventory = r.edit, func() string { return all.inventory(t, lab.DefaultVersion) }
 	recreate(t, all.hosts...)
-	r.install(t, all.inventory(t, lab.DefaultVersion, "storage", "operator", "database"))
-	ha(t, "apply", r.inventory()).want(t, 0)
-	l := startLedger(t, kubeconfigOf(t, r.inventory()))
-	if !t.Run("one master", func(t *testing.T) { r.oneMaster(t); l.check(t, "one master is renumbered") }) {
-		return
+	l := r.install(t, all)
+	if t.Run("one master", func(t *testing.T) { r.oneMaster(t); l.check(t, "one master is renumbered") }) {
+		t.Run("all hosts", func(t *testing.T) { r.relocate(t, l, killPoint{phase: "addresses", host: "cp-2"}) })
 	}
-	t.Run("all hosts", func(t *testing.T) {
-		r.relocate(t, killPoint{phase: "addresses", host: "cp-2"})
-		l.findWorkers(t)
-		l.checkAfterOutage(t, "all hosts are renumbered")
-	})
+}
+
+func renumberedWithLocalBalancers(t *testing.T) {
+	all := prepareTenants(t)
+	r := newRack(t, slices.Concat(masters, tenantWorkers))
+	r.vip = ""
+	recreate(t, all.hosts...)
+	r.relocate(t, r.install(t, all), killPoint{phase: "exchange", host: "cp-1"})
+}
+
+func renumberedWithCilium(t *testing.T) {
+	all := prepareTenants(t)
+	r := newRack(t, all.hosts)
+	recreate(t, all.hosts...)
+	isolate(t, slices.Concat(masters, tenantWorkers)...)
+	r.relocate(t, r.install(t, all, labCilium{port: 8472}.edit), killPoint{phase: "read-data", host: "cp-1"})
 }
 
 // oneMaster moves cp-2 while it is out of service, and then cp-3 while it has both addresses.
@@ -165,7 +182,7 @@ func (r *rack) refusesACopy(t *testing.T) {
 }
 
 // relocate cuts the power of all hosts under load, and starts them in another subnet.
-func (r *rack) relocate(t *testing.T, at killPoint) {
+func (r *rack) relocate(t *testing.T, l *ledger, at killPoint) {
 	old, uids := r.inventory(), nodeUIDs(t)
 	var target atomic.Pointer[string]
 	follow := func() { target.Store(new(cmp.Or(r.vip, addressNow(t, "cp-1")) + ":6443")) }
@@ -194,6 +211,8 @@ func (r *rack) relocate(t *testing.T, at killPoint) {
 	follow()
 	ps.await(t, 10, 2*time.Minute)
 	ps.readBack(t, "all hosts are renumbered")
+	l.findWorkers(t)
+	l.checkAfterOutage(t, "all hosts are renumbered")
 	if now := nodeUIDs(t); now != uids {
 		t.Errorf("the Nodes were %s, and are %s", uids, now)
 	}
@@ -203,25 +222,5 @@ func (r *rack) relocate(t *testing.T, at killPoint) {
 		}
 	}
 	ha(t, "upgrade", "--plan", r.inventory()).want(t, 0)
-}
-
-func renumberedWithLocalBalancers(t *testing.T) {
-	r := newRack(t, baseNodes)
-	r.vip, r.inventory = "", func() string { return writeInventory(t, baseNodes, r.edit) }
-	recreate(t, baseHosts...)
-	r.install(t, r.inventory())
-	r.relocate(t, killPoint{phase: "exchange", host: "cp-1"})
-	wantNothingToApply(t, r.inventory(), "at the new addresses")
-}
-
-func renumberedWithCilium(t *testing.T) {
-	r := newRack(t, baseHosts)
-	r.inventory = func() string {
-		return writeInventory(t, nil, func(d document) { r.edit(d); labCilium{port: 8472}.edit(d) })
-	}
-	recreate(t, baseHosts...)
-	isolate(t, baseNodes...)
-	r.install(t, r.inventory())
-	r.relocate(t, killPoint{phase: "read-data", host: "cp-1"})
 	wantNothingToApply(t, r.inventory(), "at the new addresses")
 }

@@ -142,7 +142,7 @@ func expire(t *testing.T, host, name string, end time.Time) {
 	const kubelet = "/var/lib/kubelet/pki/kubelet-client-current.pem"
 	switch {
 	case name == "kubelet":
-		cert, key := resigned(t, host, "ca", []byte(shell(t, host, "cat "+kubelet)), end)
+		cert, key := resigned(t, "cp-1", "ca", []byte(shell(t, host, "cat "+kubelet)), end)
 		put(t, host, kubelet, append(cert, key...)) // through the link
 	case strings.HasSuffix(name, ".conf"):
 		file := "/etc/kubernetes/" + name

@@ -3,9 +3,7 @@
 package e2e
 
 import (
-	"cmp"
 	"context"
-	"errors"
 	"net/http/httputil"
 	"net/url"
 	"os"
@@ -16,7 +14,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/ha-install/ha-install/provision/probe"
 	"github.com/ha-install/ha-install/templates"
 	"github.com/ha-install/ha-install/test/lab"
 )
@@ -54,48 +51,17 @@ func workOnMachines(t *testing.T) {
 	path := all.inventory(t, lab.DefaultVersion)
 	for _, p := range []part{
 		{"shutdown", func(t *testing.T) { shutDownAndStarted(t, all, l) }},
+		{"certificates expire while it is off", func(t *testing.T) { startedTooLate(t, all, l) }},
 		{"a master gets Debian 13", func(t *testing.T) { nextDebian(t, path, l, "cp-3") }},
 		{"a worker gets Debian 13", func(t *testing.T) { nextDebian(t, path, l, "w-1") }},
 		{"a script", func(t *testing.T) { rebootWithScript(t, path) }},
+		{"a balancer", func(t *testing.T) { balancerOutOfService(t, path, l) }},
+		{"another worker", func(t *testing.T) { workerMoves(t, all, l) }},
 		{"other machines", func(t *testing.T) { mastersMove(t, all, l) }},
 	} {
 		t.Run(p.name, p.run)
 	}
 }
-
-func shutDownAndStarted(t *testing.T, all tenants, l *ledger) {
-	path := all.inventory(t, lab.DefaultVersion)
-	ps := startProbes(t, kubeconfigOf(t, path), fewWrites)
-	wantSaid(t, shown(t, 2, "shutdown", "--plan", path), "stay off until", "ledger/ledger-1, ledger/ledger-2")
-	killedThenRun(t, killPoint{phase: "cordon"}, "shutdown", "--confirm", clusterName, "--backup-directory", t.TempDir(), path)
-	together(t, all.hosts, func(ctx context.Context, host string) error {
-		return lab.Await(ctx, host+" to power off", 3*time.Minute, func(ctx context.Context) error {
-			if state, err := theLab.State(ctx, host); state != lab.StateStopped {
-				return cmp.Or(err, errors.New(string(state)))
-			}
-			return nil
-		})
-	})
-	together(t, baseHosts, theLab.PowerOn)
-	ps.await(t, 10, 4*time.Minute) // power alone brings the control plane back
-	awaitAdvice(t, path, "ha-install start")
-	late := time.AfterFunc(20*time.Second, func() { _ = theLab.PowerOn(t.Context(), "w-2") }) // start fails without it
-	defer late.Stop()
-	killedThenRun(t, killPoint{phase: "prove", host: "w-1"}, "start", "--timeout", "3m", path)
-	wantBothInstances(t, "when start ends")
-	l.checkAfterOutage(t, "shutdown and start")
-	ps.readBack(t, "shutdown and start")
-	for _, pod := range []string{"ledger-1", "ledger-2"} {
-		log := kubectl(t, "-n", ledgerNamespace, "logs", pod, "-c", "postgres")
-		if !strings.Contains(log, "database system was shut down") || strings.Contains(log, "database system was interrupted") {
-			t.Errorf("%s was not shut down cleanly:\n%s", pod, log)
-		}
-	}
-	awaitVerdict(t, path, time.Minute, "PASS", passes)
-}
-
-// fewWrites suits an outage, during which most requests only wait for their time limit.
-func fewWrites(c *probe.Config) { c.Rate = 5 }
 
 // serveDebian passes this machine's Debian mirror on to the hosts. It returns a line for sources.list.
 func serveDebian(t *testing.T, release string) string {
@@ -162,10 +128,26 @@ func rebootWithScript(t *testing.T, path string) {
 	}
 }
 
-// mastersMove leaves the cluster on the spare masters, and removes those at the end.
-func mastersMove(t *testing.T, all tenants, l *ledger) {
-	successors := []string{"cp-4", "cp-5", "cp-6"}
-	spares := append([]string{"w-3"}, successors...)
+// balancerOutOfService takes out the balancer without the VIP. Taking the holder out would cut its connections.
+func balancerOutOfService(t *testing.T, path string, l *ledger) {
+	standby, holder := "lb-2", "lb-1"
+	if strings.Contains(shell(t, standby, "ip -o address"), theLab.VIP+"/") {
+		standby, holder = holder, standby
+	}
+	ps := startProbes(t, kubeconfigOf(t, path), asTheyAre)
+	shown(t, 0, "maintenance", "begin", path, standby)
+	powerCycle(t, standby)
+	wantText(t, "its keepalived after a boot", shell(t, standby, "systemctl is-active keepalived || true"), "inactive")
+	ha(t, "maintenance", "begin", path, holder).want(t, 3)
+	shown(t, 0, "maintenance", "end", path, standby)
+	ps.unnoticed(t, "maintenance of a balancer")
+	l.check(t, "maintenance of a balancer")
+	wantNothingToApply(t, path, "after maintenance")
+}
+
+// borrowSpares has bare spare hosts until the test ends.
+func borrowSpares(t *testing.T, spares ...string) {
+	t.Helper()
 	if err := theLab.Up(t.Context(), os.Stderr, spares...); err != nil {
 		t.Fatal(err)
 	}
@@ -175,14 +157,44 @@ func mastersMove(t *testing.T, all tenants, l *ledger) {
 		}
 	})
 	recreate(t, spares...)
-	with := func(more ...string) string {
-		grown := all
-		grown.hosts = slices.Concat(all.hosts, more)
-		return grown.inventory(t, lab.DefaultVersion)
+}
+
+// with writes the inventory with more hosts.
+func (all tenants) with(t *testing.T, more ...string) string {
+	t.Helper()
+	all.hosts = slices.Concat(all.hosts, more)
+	return all.inventory(t, lab.DefaultVersion)
+}
+
+// workerMoves replaces a worker whose pods fit only on its successor. The lab's cp-4 plays that worker.
+func workerMoves(t *testing.T, all tenants, l *ledger) {
+	borrowSpares(t, "cp-4", "w-3")
+	all.edit = func(d document) {
+		for _, item := range d.spec()["hosts"].([]any) {
+			if h := item.(map[string]any); h["name"] == "cp-4" || h["name"] == "w-3" {
+				h["role"], h["labels"] = "worker", map[string]string{"example.com/pool": "web"}
+			}
+		}
 	}
-	if r := ha(t, "replace", "--confirm", "w-1", "--with", "w-3", with("w-3"), "w-1"); r.code == 0 || !strings.Contains(r.stderr, "no other node can mount its claim") {
+	if r := ha(t, "replace", "--confirm", "w-1", "--with", "w-3", all.with(t, "w-3"), "w-1"); r.code == 0 || !strings.Contains(r.stderr, "no other node can mount its claim") {
 		t.Errorf("a local volume has not stopped the run:\n%s", r.tail())
 	}
+	ha(t, "apply", all.with(t, "cp-4")).want(t, 0)
+	web, ps := webApp(t, "pooled", "nodeSelector: {example.com/pool: web}, "), startProbes(t, kubeconfigOf(t, all.with(t)), asTheyAre)
+	killedThenRun(t, killPoint{phase: "join", host: "w-3"}, "replace", "--confirm", "cp-4", "--with", "w-3", all.with(t, "cp-4", "w-3"), "cp-4")
+	wantText(t, "the pods' nodes", web(), "w-3 w-3 w-3")
+	ps.unnoticed(t, "a worker moves")
+	l.check(t, "a worker moves")
+	wantNothingToApply(t, all.with(t, "w-3"), "after the move")
+	kubectl(t, "-n", "pooled", "delete", "deployment/web", "poddisruptionbudget/web", "--cascade=foreground")
+	ha(t, "remove", "--confirm", "w-3", all.with(t, "w-3"), "w-3").want(t, 0)
+}
+
+// mastersMove leaves the cluster on the spare masters, and removes those at the end.
+func mastersMove(t *testing.T, all tenants, l *ledger) {
+	successors := []string{"cp-4", "cp-5", "cp-6"}
+	borrowSpares(t, successors...)
+	with := func(more ...string) string { return all.with(t, more...) }
 	ps := startProbes(t, kubeconfigOf(t, with()), asTheyAre)
 	for i, at := range []killPoint{{phase: "join", host: "cp-4"}, {phase: "remove-member", host: "cp-2"}, {phase: "drain", host: "cp-3"}} {
 		old, next := masters[i], successors[i]
