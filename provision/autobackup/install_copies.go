@@ -6,12 +6,15 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"maps"
 	"slices"
 
 	"github.com/ha-install/ha-install/inventory"
 	"github.com/ha-install/ha-install/provision/copies"
 	"github.com/ha-install/ha-install/provision/failure"
 	"github.com/ha-install/ha-install/provision/host"
+	"github.com/ha-install/ha-install/provision/hostfiles"
+	"github.com/ha-install/ha-install/provision/internal/declared"
 	"github.com/ha-install/ha-install/provision/phase"
 	"github.com/ha-install/ha-install/provision/session"
 	"github.com/ha-install/ha-install/provision/sshconn"
@@ -77,11 +80,11 @@ func explainCopyCredentials(s *session.Session, changes []phase.Change, keys []t
 }
 
 // staleCopyFiles returns the files of the previous configuration that the new one lacks,
-// chiefly unused credentials.
-func staleCopyFiles(ctx context.Context, h host.Reader, files []host.File) ([]string, error) {
-	var stale []string
-	wanted := func(path string) bool {
-		return slices.ContainsFunc(files, func(f host.File) bool { return f.Path == path })
+// chiefly unused credentials. After an interrupted run, only its record names them.
+func staleCopyFiles(ctx context.Context, h host.Reader, wanted declared.Set) ([]string, error) {
+	had, err := hostfiles.Pending(ctx, h, wanted.Name, nil)
+	if err != nil {
+		return nil, err
 	}
 	data, err := h.ReadFile(ctx, templates.BackupConfigPath)
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
@@ -89,18 +92,12 @@ func staleCopyFiles(ctx context.Context, h host.Reader, files []host.File) ([]st
 	}
 	var before templates.BackupConfig
 	if err == nil && json.Unmarshal(data, &before) == nil {
-		for _, path := range before.KeyFiles() {
-			if !wanted(path) && templates.IsCopyFile(path, -1) {
-				stale = append(stale, path)
-			}
-		}
-	}
-	if wanted(templates.ReceiveUnits()[0]) {
-		return stale, nil
+		had = append(had, slices.DeleteFunc(before.KeyFiles(), func(path string) bool { return !templates.IsCopyFile(path, -1) })...)
 	}
 	seen, err := h.Stat(ctx, templates.ReceiveUnits()...)
-	for _, path := range templates.ReceiveUnits() {
-		if _, there := seen[path]; there {
+	var stale []string
+	for _, path := range append(had, slices.Sorted(maps.Keys(seen))...) {
+		if !wanted.Has(path) && path != templates.BackupProgram && !slices.Contains(stale, path) {
 			stale = append(stale, path)
 		}
 	}

@@ -8,13 +8,13 @@ import (
 	"io/fs"
 	"net"
 	"slices"
-	"strings"
 
 	"github.com/ha-install/ha-install/inventory"
 	"github.com/ha-install/ha-install/provision/failure"
 	"github.com/ha-install/ha-install/provision/gate"
 	"github.com/ha-install/ha-install/provision/host"
 	"github.com/ha-install/ha-install/provision/hostfiles"
+	"github.com/ha-install/ha-install/provision/internal/declared"
 	"github.com/ha-install/ha-install/provision/node"
 	"github.com/ha-install/ha-install/provision/phase"
 	"github.com/ha-install/ha-install/provision/session"
@@ -58,77 +58,48 @@ func warnDroppedPeers(ctx context.Context, s *session.Session, ih inventory.Host
 
 // configureWithPeers configures a balancer with guests as additional keepalived peers.
 func configureWithPeers(k *node.Kit, name string, ih inventory.Host, guests []inventory.Host) phase.Phase {
-	p := install(k, name, ih, func(ctx context.Context) (host.Host, []host.File, error) { return balancerFiles(ctx, k, ih, guests) })
+	p := install(k, name, ih, func(ctx context.Context) ([]host.File, error) { return balancerFiles(ctx, k, ih, guests) })
 	p.ForAll = true // phases on any host may query this balancer
 	p.Gate = append(p.Gate, gate.UnitActive(k.Session, ih, "keepalived"))
 	return p
 }
 
-// wantedFiles returns a balancer's connection, and the files that it should have.
-type wantedFiles func(context.Context) (host.Host, []host.File, error)
+// wantedFiles returns the files that a balancer should have.
+type wantedFiles func(context.Context) ([]host.File, error)
 
 // install gives a balancer its files, and runs the daemons that they configure.
 func install(k *node.Kit, name string, ih inventory.Host, wanted wantedFiles) phase.Phase {
-	return phase.Phase{
-		Name: name, Host: ih.Name,
-		Done: func(ctx context.Context) (bool, error) {
-			h, files, err := wanted(ctx)
-			if err != nil {
-				return false, err
-			}
-			pending, err := hostfiles.Pending(ctx, h, "balancer", files)
-			if err != nil || len(pending) > 0 {
-				return false, err
-			}
-			units, err := readUnits(ctx, h, files)
-			return !slices.ContainsFunc(units, func(u system.Unit) bool { return !u.Lasts() }), err
-		},
-		Do: func(ctx context.Context) error {
-			h, files, err := wanted(ctx)
-			if err != nil {
-				return err
-			}
-			return InstallFiles(ctx, h, files)
-		},
-		Explain: func(ctx context.Context) ([]phase.Change, error) { return explainBalancer(ctx, k, wanted) },
-		Gate:    []phase.Check{gate.UnitActive(k.Session, ih, "haproxy")},
+	h := k.On(ih.Name)
+	p := declared.Step(name, h, func(ctx context.Context) (declared.Set, error) {
+		files, err := wanted(ctx)
+		return declared.Balancer(files), err
+	}, func(ctx context.Context, is declared.State) ([]phase.Change, error) {
+		explained, err := node.ExplainFiles(ctx, k, h, is.Files)
+		return slices.Concat(explained, node.ExplainPendingReloads(explained, is.Pending), is.ExplainUnits()), err
+	})
+	p.Do = func(ctx context.Context) error {
+		files, err := wanted(ctx)
+		if err != nil {
+			return err
+		}
+		return InstallFiles(ctx, h, files)
 	}
-}
-
-// unitsFor returns the daemons that files configure. A local balancer has only HAProxy.
-func unitsFor(files []host.File) []struct{ Name, Dir string } {
-	if hasKeepalived(files) {
-		return gate.BalancerUnits
-	}
-	return gate.BalancerUnits[:1]
-}
-
-// readUnits returns the states in the order of unitsFor.
-func readUnits(ctx context.Context, h host.Reader, files []host.File) ([]system.Unit, error) {
-	var names []string
-	for _, unit := range unitsFor(files) {
-		names = append(names, unit.Name)
-	}
-	return system.ReadUnits(ctx, h, names...)
-}
-
-func hasKeepalived(files []host.File) bool {
-	return slices.ContainsFunc(files, func(f host.File) bool { return f.Path == templates.KeepalivedPath })
+	p.Gate = []phase.Check{gate.UnitActive(k.Session, ih, "haproxy")}
+	return p
 }
 
 // balancerFiles renders the files of a balancer with the interface that holds
 // its internal address, unless the inventory names one.
-func balancerFiles(ctx context.Context, k *node.Kit, ih inventory.Host, guests []inventory.Host) (host.Host, []host.File, error) {
-	h, b, err := Settings(ctx, k, ih, guests)
+func balancerFiles(ctx context.Context, k *node.Kit, ih inventory.Host, guests []inventory.Host) ([]host.File, error) {
+	_, b, err := Settings(ctx, k, ih, guests)
 	if err != nil {
-		return nil, nil, err
+		return nil, err
 	}
-	platform, err := k.Platform(ctx, ih.Name)
+	d, err := k.Declared(ctx, ih)
 	if err != nil {
-		return nil, nil, err
+		return nil, err
 	}
-	rendered, err := templates.BalancerFiles(k.Cluster, ih, b)
-	return h, hostfiles.FromTemplates(append(rendered, platform.BalancerFiles...)), err
+	return d.BalancerFiles(b)
 }
 
 // Settings returns a balancer's connection and the values that its files are rendered from.
@@ -146,55 +117,26 @@ func Settings(ctx context.Context, k *node.Kit, ih inventory.Host, guests []inve
 }
 
 // InstallFiles validates the HAProxy and keepalived configurations, installs them,
-// and reloads without dropping connections.
+// and reloads without dropping connections. It rejects a balancer that also serves something else.
 func InstallFiles(ctx context.Context, h host.Host, files []host.File) error {
-	if err := backUpBalancerFiles(ctx, h, files); err != nil {
-		return err
-	}
-	changed, err := hostfiles.MarkPending(ctx, h, "balancer", files)
-	if err != nil {
-		return err
-	}
-	if err := validateHAProxy(ctx, h, files); err != nil {
-		return err
-	}
-	if err := validateKeepalived(ctx, h, files); err != nil {
-		return err
-	}
-	if _, err := host.UploadAll(ctx, h, files); err != nil {
-		return err
-	}
-	enable := []string{"systemctl", "enable"}
-	for _, unit := range unitsFor(files) {
-		enable = append(enable, unit.Name+".service")
-	}
-	commands := [][]string{{"systemctl", "daemon-reload"}, enable}
-	for _, unit := range unitsFor(files) {
-		verb := "start"
-		if anyUnder(changed, unit.Dir) {
-			verb = "reload-or-restart"
-		}
-		if unit.Name == "haproxy" && verb != "start" {
-			commands = append(commands, APIServerBackend.SuperviseCommand())
-		}
-		commands = append(commands, []string{"systemctl", verb, unit.Name + ".service"})
-	}
-	return hostfiles.Activate(ctx, h, "balancer", commands...)
-}
-
-// backUpBalancerFiles rejects a balancer that also serves something else, and backs up the files
-// about to be replaced. Package defaults are not backed up.
-func backUpBalancerFiles(ctx context.Context, h host.Host, files []host.File) error {
-	b, err := readUnsharedBalancer(ctx, h, !hasKeepalived(files))
+	s := declared.Balancer(files)
+	b, err := readUnsharedBalancer(ctx, h, !s.Has(templates.KeepalivedPath))
 	if err != nil {
 		return err
 	}
 	for _, c := range []hostfiles.Config{b.HAProxy, b.Keepalived} {
 		if c.Owner == hostfiles.Package {
-			files = slices.DeleteFunc(slices.Clone(files), func(f host.File) bool { return f.Path == c.Path })
+			s.Disposable = append(s.Disposable, c.Path)
 		}
 	}
-	return hostfiles.KeepReplaced(ctx, h, files)
+	s.Units[0].Prepare = APIServerBackend.SuperviseCommand()
+	s.Validate = func(ctx context.Context, _ []string) error {
+		if err := validateHAProxy(ctx, h, files); err != nil {
+			return err
+		}
+		return validateKeepalived(ctx, h, files)
+	}
+	return s.Make(ctx, h)
 }
 
 // validateKeepalived validates the new configuration with keepalived --config-test,
@@ -202,7 +144,7 @@ func backUpBalancerFiles(ctx context.Context, h host.Host, files []host.File) er
 func validateKeepalived(ctx context.Context, h host.Host, files []host.File) error {
 	for _, f := range files {
 		if f.Path == templates.KeepalivedCheckPath { // the test needs the check script in place
-			if _, err := h.Upload(ctx, f); err != nil {
+			if err := hostfiles.Put(ctx, h, []host.File{f}); err != nil {
 				return err
 			}
 		}
@@ -232,7 +174,7 @@ func validateHAProxy(ctx context.Context, h host.Host, files []host.File) error 
 	for _, f := range files {
 		switch f.Path {
 		case templates.HAProxyCAPath:
-			if _, err := h.Upload(ctx, f); err != nil {
+			if err := hostfiles.Put(ctx, h, []host.File{f}); err != nil {
 				return err
 			}
 		case templates.HAProxyConfigPath:
@@ -250,30 +192,6 @@ func validateHAProxy(ctx context.Context, h host.Host, files []host.File) error 
 		return fmt.Errorf("HAProxy refuses its new configuration; kept the current one: %w", err)
 	}
 	return nil
-}
-
-func explainBalancer(ctx context.Context, k *node.Kit, wanted wantedFiles) ([]phase.Change, error) {
-	h, files, err := wanted(ctx)
-	if err != nil {
-		return nil, err
-	}
-	explained, err := node.ExplainFiles(ctx, k, h, files)
-	if err != nil {
-		return nil, err
-	}
-	changed, err := hostfiles.Pending(ctx, h, "balancer", files)
-	if err != nil {
-		return nil, err
-	}
-	explained = append(explained, node.ExplainPendingReloads(explained, changed)...)
-	units, err := readUnits(ctx, h, files)
-	if err != nil {
-		return nil, err
-	}
-	for i, unit := range unitsFor(files) {
-		explained = slices.Concat(explained, node.ExplainDaemon(unit.Name, phase.ChangeReload, anyUnder(changed, unit.Dir), units[i].Active), node.ExplainEnabling(unit.Name, units[i]))
-	}
-	return explained, nil
 }
 
 // readUnsharedBalancer reads a host's balancer configuration, and fails if it serves anything else.
@@ -322,9 +240,4 @@ func NewcomersLast(balancers []inventory.Host, facts map[string]node.HostFacts) 
 		return 1
 	})
 	return ordered
-}
-
-// anyUnder reports whether one of the paths is in dir, which ends with a slash.
-func anyUnder(paths []string, dir string) bool {
-	return slices.ContainsFunc(paths, func(p string) bool { return strings.HasPrefix(p, dir) })
 }

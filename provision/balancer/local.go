@@ -4,8 +4,6 @@ import (
 	"context"
 	"errors"
 	"io/fs"
-	"slices"
-	"strings"
 	"sync"
 
 	"github.com/ha-install/ha-install/inventory"
@@ -58,18 +56,16 @@ func localStage(k *node.Kit) phase.Stage {
 }
 
 func configureLocal(k *node.Kit, ih inventory.Host, ca *clusterCA) phase.Phase {
-	return install(k, "balancer", ih, func(ctx context.Context) (host.Host, []host.File, error) {
-		platform, err := k.Platform(ctx, ih.Name)
+	return install(k, "balancer", ih, func(ctx context.Context) ([]host.File, error) {
+		d, err := k.Declared(ctx, ih)
 		if err != nil {
-			return nil, nil, err
+			return nil, err
 		}
 		trusted, err := ca.read(ctx)
 		if err != nil {
-			return nil, nil, err
+			return nil, err
 		}
-		rendered, err := templates.BalancerFiles(k.Cluster, ih, templates.Balancer{CAPEM: trusted})
-		dropIns := slices.DeleteFunc(slices.Clone(platform.BalancerFiles), func(f templates.File) bool { return strings.Contains(f.Path, "/keepalived.") })
-		return k.On(ih.Name), hostfiles.FromTemplates(append(rendered, dropIns...)), err
+		return d.BalancerFiles(templates.Balancer{CAPEM: trusted})
 	})
 }
 

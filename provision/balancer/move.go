@@ -5,8 +5,8 @@ import (
 
 	"github.com/ha-install/ha-install/inventory"
 	"github.com/ha-install/ha-install/provision/gate"
-	"github.com/ha-install/ha-install/provision/host"
 	"github.com/ha-install/ha-install/provision/hostfiles"
+	"github.com/ha-install/ha-install/provision/internal/declared"
 	"github.com/ha-install/ha-install/provision/node"
 	"github.com/ha-install/ha-install/provision/phase"
 	"github.com/ha-install/ha-install/provision/system"
@@ -50,61 +50,41 @@ func heirsOfTheVIP(k *node.Kit, balancers []inventory.Host) (heirs, late []inven
 // addVRRPPeers makes a retiring balancer advertise the VIP to its successors. Otherwise
 // they would take the VIP while it still holds it.
 func addVRRPPeers(k *node.Kit, ih inventory.Host) phase.Phase {
-	wanted := func(ctx context.Context) (host.Host, []host.File, error) {
-		h, b, err := Settings(ctx, k, ih, node.RetiringBalancers(k.Cluster, k.Facts))
+	h, held, changed := k.On(ih.Name), OneVIPHolder(k), false
+	p := declared.Step("introduce", h, func(ctx context.Context) (declared.Set, error) {
+		_, b, err := Settings(ctx, k, ih, node.RetiringBalancers(k.Cluster, k.Facts))
 		if err != nil {
-			return nil, nil, err
+			return declared.Set{}, err
 		}
 		f, err := templates.KeepalivedFile(k.Cluster, ih, b)
-		return h, hostfiles.FromTemplates([]templates.File{f}), err
+		files := hostfiles.FromTemplates([]templates.File{f})
+		return declared.Set{
+			Name: "introduce", Files: files,
+			Validate: func(ctx context.Context, _ []string) error { return validateKeepalived(ctx, h, files) },
+			Load: func(ctx context.Context, _ []string) error {
+				changed = true
+				return systemctl(ctx, k.Session, ih, "reload-or-restart", "keepalived.service")
+			},
+		}, err
+	}, func(ctx context.Context, is declared.State) ([]phase.Change, error) {
+		explained, err := node.ExplainFiles(ctx, k, h, is.Files)
+		return append(explained, phase.Change{Kind: phase.ChangeReload, Name: "keepalived"}), err
+	})
+	introduced := p.Done
+	p.Done = func(ctx context.Context) (bool, error) {
+		if up, err := system.UnitActive(ctx, h, "keepalived"); err != nil || !up {
+			return !up, err // it announces nothing
+		}
+		return introduced(ctx)
 	}
-	held, changed := OneVIPHolder(k), false
-	return phase.Phase{
-		Name: "introduce", Host: ih.Name,
-		Done: func(ctx context.Context) (bool, error) {
-			h, files, err := wanted(ctx)
-			if err != nil {
-				return false, err
-			}
-			if up, err := system.UnitActive(ctx, h, "keepalived"); err != nil || !up {
-				return !up, err // it announces nothing
-			}
-			pending, err := hostfiles.Pending(ctx, h, "introduce", files)
-			return len(pending) == 0, err
-		},
-		Do: func(ctx context.Context) error {
-			h, files, err := wanted(ctx)
-			if err != nil {
-				return err
-			}
-			if _, err := hostfiles.MarkPending(ctx, h, "introduce", files); err != nil {
-				return err
-			}
-			if err := validateKeepalived(ctx, h, files); err != nil {
-				return err
-			}
-			if err := hostfiles.Put(ctx, h, files); err != nil {
-				return err
-			}
-			changed = true
-			return hostfiles.Activate(ctx, h, "introduce", []string{"systemctl", "reload-or-restart", "keepalived.service"})
-		},
-		Gate: []phase.Check{{Name: held.Name, Run: func(ctx context.Context) error {
-			// It may be a standby that an interrupted run has stopped. If the holder has died since, only the heirs bring the VIP back.
-			if up, err := system.UnitActive(ctx, k.On(ih.Name), "keepalived"); !up && !changed {
-				return err
-			}
-			return held.Run(ctx)
-		}}},
-		Explain: func(ctx context.Context) ([]phase.Change, error) {
-			h, files, err := wanted(ctx)
-			if err != nil {
-				return nil, err
-			}
-			explained, err := node.ExplainFiles(ctx, k, h, files)
-			return append(explained, phase.Change{Kind: phase.ChangeReload, Name: "keepalived"}), err
-		},
-	}
+	p.Gate = []phase.Check{{Name: held.Name, Run: func(ctx context.Context) error {
+		// It may be a standby that an interrupted run has stopped. If the holder has died since, only the heirs bring the VIP back.
+		if up, err := system.UnitActive(ctx, h, "keepalived"); !up && !changed {
+			return err
+		}
+		return held.Run(ctx)
+	}}}
+	return p
 }
 
 // retireReplacedBalancer stops the balancer on a host that others have replaced.

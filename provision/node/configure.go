@@ -11,6 +11,7 @@ import (
 	"github.com/ha-install/ha-install/provision/host"
 	"github.com/ha-install/ha-install/provision/hostfiles"
 	"github.com/ha-install/ha-install/provision/inputs"
+	"github.com/ha-install/ha-install/provision/internal/declared"
 	"github.com/ha-install/ha-install/provision/phase"
 	"github.com/ha-install/ha-install/provision/system"
 	"github.com/ha-install/ha-install/templates"
@@ -19,93 +20,60 @@ import (
 // Configure installs a node's files (kernel settings, containerd, units) and starts
 // containerd. It skips the paths in except, and leaves starting the kubelet to kubeadm.
 func Configure(k *Kit, ih inventory.Host, except ...string) phase.Phase {
-	return phase.Phase{
-		Name: "configure", Host: ih.Name,
-		Done: func(ctx context.Context) (bool, error) {
-			c, err := readConfiguration(ctx, k, ih, except)
-			if err != nil {
-				return false, err
-			}
-			pending, err := hostfiles.Pending(ctx, c.host, "configure", c.files)
-			if err != nil || len(pending)+len(c.dropped) > 0 || !c.leftovers.empty() {
-				return false, err
-			}
-			units, err := system.ReadUnits(ctx, c.host, "containerd", "kubelet")
-			return units[0].Lasts() && !units[1].Disabled, err
-		},
-		Do: func(ctx context.Context) error {
-			c, err := readConfiguration(ctx, k, ih, except)
-			if err != nil {
-				return err
-			}
-			return c.install(ctx)
-		},
-		Explain: func(ctx context.Context) ([]phase.Change, error) { return ExplainConfigure(ctx, k, ih, except...) },
-	}
+	return configure(k, ih, false, except)
 }
 
-// configuration is what a node should have, and what it should not.
-type configuration struct {
-	host      host.Host
-	files     []host.File
-	dropped   []string // our files for a proxy or registry that the inventory no longer has
-	leftovers leftovers
+// Reconfigure is Configure for a node in service, whose kubelet must run.
+func Reconfigure(k *Kit, ih inventory.Host, except ...string) phase.Phase {
+	return configure(k, ih, true, except)
 }
 
-func readConfiguration(ctx context.Context, k *Kit, ih inventory.Host, except []string) (c configuration, err error) {
-	if c.host, c.files, err = Files(ctx, k, ih, except...); err != nil {
-		return c, err
+func configure(k *Kit, ih inventory.Host, inService bool, except []string) phase.Phase {
+	h := k.On(ih.Name)
+	p := declared.Step("configure", h, func(ctx context.Context) (declared.Set, error) {
+		_, files, err := Files(ctx, k, ih, except...)
+		if err != nil {
+			return declared.Set{}, err
+		}
+		s := declared.Host{Host: ih, Cluster: k.Cluster}.Node(files, inService)
+		s.Validate = func(ctx context.Context, _ []string) error { return makeWay(ctx, k, ih, files) }
+		s.Load = func(ctx context.Context, changed []string) error { return loadKernelSettings(ctx, h, changed) }
+		s.Stale, err = hostfiles.OursBut(ctx, h, templates.EgressPatterns(), files) // of a dropped proxy or registry
+		return s, err
+	}, func(ctx context.Context, is declared.State) ([]phase.Change, error) {
+		return explainConfigure(ctx, k, ih, is)
+	})
+	asDeclared := p.Done
+	p.Done = func(ctx context.Context) (bool, error) {
+		if left, err := findLeftovers(ctx, k, ih, h); err != nil || !left.empty() {
+			return false, err
+		}
+		return asDeclared(ctx)
 	}
-	if c.dropped, err = hostfiles.OursBut(ctx, c.host, templates.EgressPatterns(), c.files); err != nil {
-		return c, err
-	}
-	c.leftovers, err = findLeftovers(ctx, k, ih, c.host)
-	return c, err
+	return p
 }
 
-func (c configuration) install(ctx context.Context) error {
-	h := c.host
-	changed, err := hostfiles.MarkPending(ctx, h, "configure", c.files, c.dropped...)
+// makeWay clears what another pod network has left, once containerd has accepted its new configuration.
+func makeWay(ctx context.Context, k *Kit, ih inventory.Host, files []host.File) error {
+	h := k.On(ih.Name)
+	if err := validateContainerd(ctx, h, files); err != nil {
+		return err
+	}
+	left, err := findLeftovers(ctx, k, ih, h)
 	if err != nil {
 		return err
 	}
-	if err := validateContainerd(ctx, h, c.files); err != nil {
-		return err
-	}
-	if err := c.leftovers.clear(ctx, h); err != nil {
-		return err
-	}
-	if err := hostfiles.Put(ctx, h, c.files); err != nil {
-		return err
-	}
-	commands := [][]string{{"systemctl", "daemon-reload"}}
-	if len(c.dropped) > 0 {
-		commands = slices.Insert(commands, 0, append([]string{"rm", "-f"}, c.dropped...))
-	}
-	if err := system.RunAll(ctx, h, commands...); err != nil {
-		return err
-	}
+	return left.clear(ctx, h)
+}
+
+func loadKernelSettings(ctx context.Context, h host.Host, changed []string) error {
 	if err := loadModules(ctx, h); err != nil {
 		return err
 	}
 	if err := loadSysctls(ctx, h); err != nil {
 		return err
 	}
-	if err := reloadLinkSettings(ctx, h, changed); err != nil {
-		return err
-	}
-	commands = [][]string{{"systemctl", "enable", "containerd.service", "kubelet.service"}, {"systemctl", "start", "containerd.service"}}
-	if restartsContainerd(changed) {
-		commands[1][1] = "restart"
-	}
-	if slices.Contains(changed, templates.ProxyPath) {
-		commands = append(commands, []string{"systemctl", "try-restart", "kubelet.service"})
-	}
-	return hostfiles.Activate(ctx, h, "configure", commands...)
-}
-
-func restartsContainerd(changed []string) bool {
-	return slices.Contains(changed, templates.ContainerdConfigPath) || slices.Contains(changed, templates.ProxyPath)
+	return declared.ReloadLinkSettings(ctx, h, changed)
 }
 
 // loadModules loads all listed modules, as a boot does. If somebody else's fails, only ours must work.
@@ -135,6 +103,12 @@ func loadSysctls(ctx context.Context, h host.Host) error {
 	return nil
 }
 
+// Declared returns what says all that a host must have.
+func (k *Kit) Declared(ctx context.Context, ih inventory.Host) (declared.Host, error) {
+	platform, err := k.Platform(ctx, ih.Name)
+	return declared.Host{Host: ih, Cluster: k.Cluster, Release: platform.Release, Adopted: k.Facts[ih.Name].Adopted}, err
+}
+
 // Files returns a node's connection and its rendered files, without the paths in except.
 func Files(ctx context.Context, k *Kit, ih inventory.Host, except ...string) (host.Host, []host.File, error) {
 	h := k.On(ih.Name)
@@ -142,25 +116,22 @@ func Files(ctx context.Context, k *Kit, ih inventory.Host, except ...string) (ho
 		rendered, err := k.fitToLinks(ctx, ih, h, adoptedFiles(k, ih))
 		return h, hostfiles.FromTemplates(rendered), err
 	}
-	platform, err := k.Platform(ctx, ih.Name)
+	d, err := k.Declared(ctx, ih)
 	if err != nil {
 		return nil, nil, err
 	}
-	egress, err := inputs.EgressFiles(k.Session)
-	if err != nil {
+	in := declared.NodeInputs{Links: k.Facts[ih.Name].traits.links}
+	if in.Egress, err = inputs.EgressFiles(k.Session); err != nil {
 		return nil, nil, err
 	}
-	var bundled []string
 	if k.Bundle != nil {
-		bundled = k.Bundle.Images(ih.Role)
+		in.Bundled = k.Bundle.Images(ih.Role)
 	}
-	rendered, err := templates.HostFiles(k.Cluster, ih, bundled...)
+	rendered, err := d.NodeFiles(in)
 	if err == nil {
 		rendered, err = k.fitToLinks(ctx, ih, h, rendered)
 	}
-	links := linkFiles(k.Cluster.Spec.Network.CNI, k.Facts[ih.Name].traits)
-	rendered = slices.DeleteFunc(slices.Concat(rendered, platform.NodeFiles, links, egress), func(f templates.File) bool { return slices.Contains(except, f.Path) })
-	return h, hostfiles.FromTemplates(rendered), err
+	return h, declared.Set{Files: hostfiles.FromTemplates(rendered)}.Without(except...).Files, err
 }
 
 // validateContainerd has containerd parse its new configuration before it is installed.
@@ -183,41 +154,27 @@ func validateContainerd(ctx context.Context, h host.Host, files []host.File) err
 
 // ExplainConfigure returns the plan entries of Configure.
 func ExplainConfigure(ctx context.Context, k *Kit, ih inventory.Host, except ...string) ([]phase.Change, error) {
-	c, err := readConfiguration(ctx, k, ih, except)
+	return Configure(k, ih, except...).Explain(ctx)
+}
+
+func explainConfigure(ctx context.Context, k *Kit, ih inventory.Host, is declared.State) ([]phase.Change, error) {
+	h := k.On(ih.Name)
+	explained, err := ExplainFiles(ctx, k, h, is.Files)
 	if err != nil {
 		return nil, err
 	}
-	explained, err := ExplainFiles(ctx, k, c.host, c.files)
-	if err != nil {
-		return nil, err
-	}
-	changed, err := hostfiles.Pending(ctx, c.host, "configure", c.files)
-	if err != nil {
-		return nil, err
-	}
-	for _, name := range c.dropped {
+	for _, name := range is.Stale {
 		explained = append(explained, phase.Change{Kind: phase.ChangeClean, Name: name, Text: "deleted: the inventory no longer has this setting"})
 	}
-	explained = slices.Concat(c.leftovers.explain(), explained, ExplainPendingReloads(explained, changed))
-	if changed = append(changed, c.dropped...); len(changed) > 0 {
+	left, err := findLeftovers(ctx, k, ih, h)
+	explained = slices.Concat(left.explain(), explained, ExplainPendingReloads(explained, is.Pending))
+	changed := is.Changed()
+	if len(changed) > 0 {
 		explained = append(explained, phase.Change{Kind: phase.ChangeReload, Name: "systemd, kernel modules, sysctl"})
 	}
-	explained = append(explained, explainLinkSettings(changed)...)
+	explained = append(explained, declared.ExplainLinkSettings(changed)...)
 	if slices.Contains(changed, templates.ProxyPath) && k.Facts[ih.Name].Node {
 		explained = append(explained, phase.Change{Kind: phase.ChangeRestart, Name: "kubelet"})
 	}
-	units, err := system.ReadUnits(ctx, c.host, "containerd", "kubelet")
-	if err != nil {
-		return nil, err
-	}
-	explained = append(explained, ExplainDaemon("containerd", phase.ChangeRestart, restartsContainerd(changed), units[0].Active)...)
-	return slices.Concat(explained, ExplainEnabling("containerd", units[0]), ExplainEnabling("kubelet", units[1])), nil
-}
-
-// ExplainEnabling describes a unit that runs, and that somebody has disabled.
-func ExplainEnabling(name string, u system.Unit) []phase.Change {
-	if !u.Active || !u.Disabled {
-		return nil
-	}
-	return []phase.Change{{Kind: phase.ChangeRun, Name: name, Text: "is enabled, so that it starts at the next boot"}}
+	return append(explained, is.ExplainUnits()...), err
 }

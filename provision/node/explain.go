@@ -70,6 +70,8 @@ func containsGeneratedCA(k *Kit, f host.File) bool {
 }
 
 // ExplainDaemon returns the planned start of a stopped unit, or verb for one whose files change.
+//
+// Deprecated: each step explains its own units.
 func ExplainDaemon(unit, verb string, changed, up bool) []phase.Change {
 	switch {
 	case !up:

@@ -6,8 +6,9 @@ import (
 	"github.com/ha-install/ha-install/inventory"
 	"github.com/ha-install/ha-install/provision/firewall"
 	"github.com/ha-install/ha-install/provision/host"
-	"github.com/ha-install/ha-install/provision/hostfiles"
+	"github.com/ha-install/ha-install/provision/internal/declared"
 	"github.com/ha-install/ha-install/provision/phase"
+	"github.com/ha-install/ha-install/provision/system"
 )
 
 // OpenFirewalls adds the cluster's rules to the hosts' active firewalls, if the inventory asks for that.
@@ -36,15 +37,8 @@ func openFirewall(k *Kit, ih inventory.Host) phase.Phase {
 			if err != nil {
 				return err
 			}
-			if len(missing.Files) > 0 {
-				if _, err := hostfiles.MarkPending(ctx, h, firewall.Phase, missing.Files); err != nil {
-					return err
-				}
-				if err := hostfiles.Put(ctx, h, missing.Files); err != nil {
-					return err
-				}
-			}
-			return hostfiles.Activate(ctx, h, firewall.Phase, missing.Commands...)
+			load := func(ctx context.Context, _ []string) error { return system.RunAll(ctx, h, missing.Commands...) }
+			return declared.Set{Name: firewall.Phase, Files: missing.Files, Load: load}.Make(ctx, h)
 		},
 		Explain: func(ctx context.Context) ([]phase.Change, error) {
 			h, missing, err := read(ctx)

@@ -11,6 +11,7 @@ import (
 	"github.com/ha-install/ha-install/inventory"
 	"github.com/ha-install/ha-install/provision/bundle"
 	"github.com/ha-install/ha-install/provision/host"
+	"github.com/ha-install/ha-install/provision/internal/declared"
 	"github.com/ha-install/ha-install/provision/session"
 	"github.com/ha-install/ha-install/provision/state"
 )
@@ -36,13 +37,6 @@ func (m softwareGaps) NotInstalled() error {
 // Empty reports whether nothing is missing.
 func (m softwareGaps) Empty() bool {
 	return len(m.packages)+len(m.fromRepositories)+len(m.kubernetes)+len(m.binaries)+len(m.tools) == 0
-}
-
-// requiredTools lists the programs that must be installed when there is no bundle.
-var requiredTools = map[inventory.Role][]string{
-	inventory.RoleControlPlane: {"kubeadm", "kubelet", "containerd", "ctr", "runc"},
-	inventory.RoleWorker:       {"kubeadm", "kubelet", "containerd", "ctr", "runc"},
-	inventory.RoleLoadBalancer: {"haproxy", "keepalived"},
 }
 
 // MissingToolsScript prints the arguments that are not found as commands.
@@ -84,7 +78,7 @@ func missingTools(ctx context.Context, h host.Reader, roles []inventory.Role, ve
 	var m softwareGaps
 	argv := append([]string{"sh", "-c", MissingToolsScript, "sh"}, more...)
 	for _, role := range roles {
-		argv = append(argv, requiredTools[role]...)
+		argv = append(argv, declared.Programs[role]...)
 	}
 	out, err := h.Query(ctx, argv...)
 	if err != nil {

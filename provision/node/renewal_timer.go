@@ -7,12 +7,13 @@ import (
 
 	"github.com/ha-install/ha-install/provision/host"
 	"github.com/ha-install/ha-install/provision/hostfiles"
+	"github.com/ha-install/ha-install/provision/internal/declared"
 	"github.com/ha-install/ha-install/provision/system"
 	"github.com/ha-install/ha-install/templates"
 )
 
 // RenewalTimerPhase names the phase that installs the timer for certificates, and its pending record.
-const RenewalTimerPhase = "renewal-timer"
+const RenewalTimerPhase = declared.RenewalName
 
 // renewalTimerSigns are the file that an installation writes first, and the one that a removal deletes last.
 var renewalTimerSigns = []string{hostfiles.PendingFile(RenewalTimerPhase), templates.RenewalConfigPath}

@@ -106,7 +106,7 @@ func missingSoftware(ctx context.Context, k *Kit, ih inventory.Host) (softwareGa
 		switch same := at.Sum == item.SHA256 && at.Mode.Perm() == fs.FileMode(item.Mode); {
 		case ok && same:
 			sharingOf(k).Found(spread.Member{Host: h, Address: ih.IP().String(), RunsEtcd: RunsEtcd(k, ih)}, item.SHA256, item.Dest)
-		case ok && k.Facts[ih.Name].Node:
+		case ok && k.Facts[ih.Name].Node && at.Sum != item.SHA256 && at.Size > 0:
 			m.differing = append(m.differing, item.Dest)
 		default:
 			m.binaries = append(m.binaries, item)

@@ -13,6 +13,7 @@ import (
 	"github.com/ha-install/ha-install/provision/failure"
 	"github.com/ha-install/ha-install/provision/host"
 	"github.com/ha-install/ha-install/provision/hostfiles"
+	"github.com/ha-install/ha-install/provision/internal/declared"
 	"github.com/ha-install/ha-install/provision/internal/gatekeeper"
 	"github.com/ha-install/ha-install/provision/kubehost"
 	"github.com/ha-install/ha-install/provision/layout"
@@ -90,7 +91,7 @@ func ReadHostFacts(ctx context.Context, h host.Reader) (HostFacts, error) {
 		return f, err
 	}
 	seen, err := h.Stat(ctx, layout.EtcdManifest, layout.EtcdMemberDir, kubehost.KubeletConfig, layout.APIServerManifest, templates.KeepalivedPath, layout.UpgradeMarkerFile,
-		layout.AdoptedFile, templates.EncryptionConfigPath, networkManagerDir, vmxnet3Dir, selinuxDir, dnfDir, renewalTimerSigns[0], renewalTimerSigns[1])
+		layout.AdoptedFile, templates.EncryptionConfigPath, declared.LinkSigns[0], declared.LinkSigns[1], selinuxDir, dnfDir, renewalTimerSigns[0], renewalTimerSigns[1])
 	if err != nil {
 		return f, err
 	}

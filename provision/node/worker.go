@@ -1,6 +1,7 @@
 package node
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"sync/atomic"
@@ -45,6 +46,9 @@ func JoinWorker(k *Kit, ih inventory.Host) phase.Phase {
 		},
 		Needs: []phase.Check{gate.EndpointReachableFrom(k.Session, ih)},
 		Do: func(ctx context.Context) error {
+			if lost, err := lostKubeconfig(ctx, k, ih); lost != nil || err != nil {
+				return cmp.Or(err, hostfiles.Put(ctx, h, lost))
+			}
 			// The leftovers of an interrupted join hold no cluster data on a worker.
 			if seen, err := h.Stat(ctx, kubehost.KubeletConf, kubehost.BootstrapKubeletConf); err != nil {
 				return err
@@ -60,7 +64,12 @@ func JoinWorker(k *Kit, ih inventory.Host) phase.Phase {
 		Gate:        []phase.Check{gate.KubeletHealthy(k.Session, ih), gate.NodeRegistered(k.Session, ih)},
 		GateTimeout: timing.JoinTimeout,
 		After:       []string{"init", repairPhase},
-		Explain:     func(ctx context.Context) ([]phase.Change, error) { return explainJoinWorker(ctx, k.Session, ih) },
+		Explain: func(ctx context.Context) ([]phase.Change, error) {
+			if lost, err := lostKubeconfig(ctx, k, ih); lost != nil && err == nil {
+				return ExplainFiles(ctx, k, h, lost)
+			}
+			return explainJoinWorker(ctx, k.Session, ih)
+		},
 		Foresee: func(ctx context.Context, _ []string) (phase.State, []phase.Change, error) {
 			changes, err := explainJoinWorker(ctx, k.Session, ih)
 			if k.Facts[ih.Name].RepairNode { // only if its kubelet does not register

@@ -94,7 +94,7 @@ func (r *rollingReboot) canComeBack() phase.Check {
 	masters := slices.DeleteFunc(r.waiting(), func(ih inventory.Host) bool { return !isMaster(ih) || !r.Facts[ih.Name].Marker.Established })
 	return phase.Check{Name: "tunnels and certificates", Run: func(ctx context.Context) error {
 		return phase.Join(r.RequireTunnels(ctx, checked), status.RequireWholeCertificates(ctx, r.Session, masters, nil, status.ToStart|status.ToAskAPI),
-			status.RequireEnabledUnits(ctx, r.Session, r.waiting()))
+			status.RequireBootable(ctx, r.Session, r.waiting()))
 	}}
 }
 

@@ -133,7 +133,7 @@ func (c *wholeCluster) ready() phase.Phase {
 		if len(others) > 0 {
 			phase.Tell(ctx, fmt.Sprintf("warning: the inventory lacks %s; their pods with volumes are stopped too, but you must power these hosts off", others))
 		}
-		if err := status.RequireEnabledUnits(ctx, c.Session, c.Remaining(c.Cluster.Spec.Hosts)); err != nil {
+		if err := status.RequireBootable(ctx, c.Session, c.Remaining(c.Cluster.Spec.Hosts)); err != nil {
 			phase.Tell(ctx, "warning: "+err.Error())
 		}
 		phase.Tell(ctx, timeOff(status.CollectCertificates(ctx, c.ConnectedSubset(), 0)))

@@ -2,6 +2,7 @@ package status
 
 import (
 	"context"
+	"fmt"
 	"maps"
 	"slices"
 	"strings"
@@ -9,31 +10,56 @@ import (
 
 	"github.com/ha-install/ha-install/inventory"
 	"github.com/ha-install/ha-install/provision/certs"
+	"github.com/ha-install/ha-install/provision/distribution"
 	"github.com/ha-install/ha-install/provision/failure"
 	"github.com/ha-install/ha-install/provision/host"
+	"github.com/ha-install/ha-install/provision/internal/declared"
+	"github.com/ha-install/ha-install/provision/internal/gatekeeper"
 	"github.com/ha-install/ha-install/provision/session"
-	"github.com/ha-install/ha-install/provision/system"
 )
 
-// disabledUnits returns the host's daemons that run now, and would not start at its next boot.
-func disabledUnits(ctx context.Context, c *inventory.Cluster, ih inventory.Host, h host.Reader) (disabled []string, _ error) {
-	var names []string
-	if ih.Role != inventory.RoleLoadBalancer {
-		names = append(names, "containerd", "kubelet")
-	}
-	if c.RunsHAProxy(ih) {
-		names = append(names, "haproxy")
-	}
-	if c.Balances(ih) {
-		names = append(names, "keepalived")
-	}
-	units, err := system.ReadUnits(ctx, h, names...)
-	for i, u := range units {
-		if u.Active && u.Disabled {
-			disabled = append(disabled, names[i])
+// The scripts that compare a host with its declaration.
+var (
+	KernelScript   = declared.KernelScript
+	SoftwareScript = declared.SoftwareScript
+)
+
+// Declared lists all that status expects a host of Debian's family to have.
+func Declared(c *inventory.Cluster, ih inventory.Host) ([]declared.Item, error) {
+	return declared.Host{Host: ih, Cluster: c, Release: distribution.Identify([]byte("ID=debian"))}.Items(declared.Found{})
+}
+
+// certain drops the gaps that unfinished work or another inventory may explain.
+func certain(gaps []declared.Gap, found gatekeeper.Found) []declared.Gap {
+	inMotion := slices.ContainsFunc(found.Findings, func(f gatekeeper.Finding) bool { return f.State < gatekeeper.Reboot })
+	return slices.DeleteFunc(slices.Clone(gaps), func(g declared.Gap) bool {
+		return g.Kind != declared.UnitKind && inMotion || !g.Vital && found.Superseded != nil || g.Edited && len(found.Findings) > 0
+	})
+}
+
+// fewHosts is how many hosts get a warning each for the same thing.
+const fewHosts = 5
+
+// declaration warns of what works now, and would not outlast a boot or an upgrade.
+func (c *evaluation) declaration() {
+	hosts := map[string][]string{} // by text
+	for _, h := range c.st.Hosts {
+		if h.SSH != OK || c.outOfService(h.Name) || len(c.st.Running) > 0 {
+			continue
+		}
+		for _, g := range certain(h.gaps, c.st.found) {
+			hosts[g.String()] = append(hosts[g.String()], h.Name)
 		}
 	}
-	return disabled, err
+	for _, text := range slices.Sorted(maps.Keys(hosts)) {
+		names := hosts[text]
+		if len(names) > fewHosts {
+			names = []string{fmt.Sprintf("%s and %d more hosts", strings.Join(names[:fewHosts-1], ", "), len(names)-fewHosts+1)}
+		}
+		for _, name := range names {
+			c.warn("%s: %s", name, text)
+		}
+	}
 }
 
 // unloadedCertificates returns a master's controllers that are older than their kubeconfig, as after
@@ -52,22 +78,21 @@ func unloadedCertificates(ctx context.Context, ih inventory.Host, h host.Reader)
 	return processes, err
 }
 
-// RequireEnabledUnits refuses to reboot hosts on which a daemon would not start again.
-func RequireEnabledUnits(ctx context.Context, s *session.Session, hosts []inventory.Host) error {
-	found, err := session.Gather(ctx, s, hosts, func(ctx context.Context, ih inventory.Host, h host.Host) ([]string, error) {
-		return disabledUnits(ctx, s.Cluster, ih, h)
+// RequireBootable refuses to reboot hosts that lack something which their next boot needs.
+func RequireBootable(ctx context.Context, s *session.Session, hosts []inventory.Host) error {
+	found, err := session.Gather(ctx, s, hosts, func(ctx context.Context, ih inventory.Host, h host.Host) ([]declared.Gap, error) {
+		return declared.Inspect(ctx, h, s.Cluster, ih)
 	})
 	var reasons []string
 	for _, name := range slices.Sorted(maps.Keys(found)) {
-		if len(found[name]) > 0 {
-			reasons = append(reasons, name+" has disabled "+strings.Join(found[name], " and "))
+		for _, g := range certain(found[name], s.Admission().Found) {
+			if g.Vital {
+				reasons = append(reasons, name+": "+g.String())
+			}
 		}
 	}
 	if len(reasons) == 0 {
 		return err
 	}
-	return &failure.ConflictError{
-		What: "a reboot would leave daemons stopped", Why: strings.Join(reasons, "\n     "),
-		Run: applyCommand + ", which enables them; then the same command again",
-	}
+	return &failure.ConflictError{What: "hosts would not work after a reboot", Why: strings.Join(reasons, "\n     "), Run: "these commands, then the same command again"}
 }

@@ -9,6 +9,7 @@ import (
 	"github.com/ha-install/ha-install/inventory"
 	"github.com/ha-install/ha-install/provision/balancer"
 	"github.com/ha-install/ha-install/provision/host"
+	"github.com/ha-install/ha-install/provision/internal/declared"
 	"github.com/ha-install/ha-install/provision/internal/gatekeeper"
 	"github.com/ha-install/ha-install/provision/internal/staticpod"
 	"github.com/ha-install/ha-install/provision/kube"
@@ -53,8 +54,8 @@ func (c *hostChecks) run(ctx context.Context, probes *masterProbes) {
 		st.files, err = gatekeeper.ReadHost(ctx, h, c.ih.Role)
 		return err
 	})
-	c.check("what starts at its next boot", func() (err error) {
-		st.disabled, err = disabledUnits(ctx, c.session.Cluster, c.ih, h)
+	c.check("what its next boot needs", func() (err error) {
+		st.gaps, err = declared.Inspect(ctx, h, c.session.Cluster, c.ih)
 		return err
 	})
 	if st.Balances || st.LocalBalancer {

@@ -66,6 +66,7 @@ func (st *Status) Evaluate() {
 	if st.plugin != nil {
 		c.problem("%s", st.plugin.Text)
 	}
+	c.declaration()
 	c.backups()
 	c.renewals()
 	c.unfinished()
@@ -116,9 +117,6 @@ func (c *evaluation) host(h HostStatus) {
 		if h.Units[unit] != OK {
 			c.problem("%s: %s: %s", h.Name, unit, h.Units[unit])
 		}
-	}
-	for _, unit := range h.disabled {
-		c.warn("%s: %s is disabled, and would not start at the next boot; run %s", h.Name, unit, applyCommand)
 	}
 	for _, process := range h.unloaded {
 		c.warn("%s: %s has not loaded its new certificate, and stops working when the old one expires; run ha-install certs renew INVENTORY", h.Name, process)

@@ -13,6 +13,7 @@ import (
 	"github.com/ha-install/ha-install/provision/haproxy"
 	"github.com/ha-install/ha-install/provision/host"
 	"github.com/ha-install/ha-install/provision/internal/applied"
+	"github.com/ha-install/ha-install/provision/internal/declared"
 	"github.com/ha-install/ha-install/provision/internal/gatekeeper"
 	"github.com/ha-install/ha-install/provision/internal/unlisted"
 	"github.com/ha-install/ha-install/provision/quorum"
@@ -163,9 +164,9 @@ type HostStatus struct {
 	apiServerAge  time.Duration
 	componentsRun bool // each static pod has a process
 
-	outdated []string          // sentences about processes that have not read their files
-	unloaded []string          // see unloadedCertificates
-	disabled []string          // daemons that run, and would not start at the next boot
+	outdated []string // sentences about processes that have not read their files
+	unloaded []string // see unloadedCertificates
+	gaps     []declared.Gap
 	pem      map[string][]byte // certificates, by file
 	damaged  damagedFiles
 	// damagedForKubelet lists those of kubeletFiles that do not parse.

@@ -32,9 +32,6 @@ type Unit struct {
 	Disabled bool // no boot starts it
 }
 
-// Lasts reports whether the unit runs, and will run after a boot too.
-func (u Unit) Lasts() bool { return u.Active && !u.Disabled }
-
 // ReadUnits returns the state of each unit, in one round trip.
 func ReadUnits(ctx context.Context, h host.Reader, names ...string) ([]Unit, error) {
 	units := make([]Unit, len(names))
@@ -53,7 +50,7 @@ func ReadUnits(ctx context.Context, h host.Reader, names ...string) ([]Unit, err
 		has := func(lines ...string) bool {
 			return slices.ContainsFunc(strings.Fields(block), func(line string) bool { return slices.Contains(lines, line) })
 		}
-		units[i] = Unit{has("ActiveState=active", "ActiveState=reloading"), has("UnitFileState=disabled", "UnitFileState=enabled-runtime")}
+		units[i] = Unit{has("ActiveState=active", "ActiveState=reloading"), has("UnitFileState=disabled", "UnitFileState=enabled-runtime", "UnitFileState=masked")}
 	}
 	return units, nil
 }

@@ -39,8 +39,10 @@ var layers = []string{
 	"state provision/internal/applied",
 
 	// Leaves, which know nothing of sessions.
+	"provision/internal/kubeletflags",
+	"provision/internal/declared",
 	"provision/node/internal/spread upstream addonsource hostpkg boot copies relay preflight netpolicy clusterdns schedule versions haproxy",
-	"firewall hostfacts linkprobe provision/internal/kubeletflags provision/internal/helm",
+	"firewall hostfacts linkprobe provision/internal/helm",
 	"backup hostfiles sshhost provision/internal/staticpod provision/internal/keyring",
 	"layout system sshconn",
 	"kubehost provision/internal/netplugin provision/internal/admission provision/internal/unlisted provision/internal/workload provision/internal/diagnose",

@@ -19,7 +19,9 @@ import (
 	"github.com/ha-install/ha-install/provision/etcd"
 	"github.com/ha-install/ha-install/provision/host"
 	"github.com/ha-install/ha-install/provision/kube"
+	"github.com/ha-install/ha-install/provision/status"
 	"github.com/ha-install/ha-install/provision/system"
+	"github.com/ha-install/ha-install/templates"
 )
 
 // Master returns the claims about a master in a cluster of three. They undo their changes to
@@ -41,6 +43,13 @@ func nodes() []Claim {
 			units, err := system.ReadUnits(ctx, s.Host, "containerd", "kubelet")
 			return fmt.Sprint(units, " ", seen(err), " ", s.ends(ctx, []string{"systemctl", "enable", "kubelet.service"}))
 		}, "[{true false} {true true}] done done"},
+		{"a node has its software, and forwards", []string{"sh ... ha-install-software", "sh ... ha-install-kernel"}, func(ctx context.Context, s *Scene) string {
+			software, first := s.query(ctx, "sh", "-c", status.SoftwareScript, "software", "yes", "kubelet", "/usr/local/bin/kubeadm", "nothing")
+			kernel, second := s.query(ctx, "sh", "-c", status.KernelScript, "kernel", "net/ipv4/ip_forward")
+			used, stored, _ := strings.Cut(software, "--\n")
+			return fmt.Sprint(strings.HasPrefix(used, "lacks nothing\n"), strings.Contains(used, " registry.k8s.io/pause:"), strings.Contains(stored, "registry.k8s.io/pause:"),
+				strings.HasPrefix(kernel, templates.SysctlPath+":net.ipv4.ip_forward = 1"), " ", first, " ", second)
+		}, "true true true true done done"},
 		{"images are listed with their digests", []string{"ctr -n k8s.io images ls"}, func(ctx context.Context, s *Scene) string {
 			out, end := s.query(ctx, "ctr", "-n", "k8s.io", "images", "ls")
 			lines := strings.Split(out, "\n")

@@ -10,4 +10,6 @@ func teachDiagnosis(w *sim.World) {
 	w.Script(status.LastWordsScript, (*sim.Host).LastWords)
 	w.Script(status.NodeProbeScript, (*sim.Host).NodeProbe)
 	w.Script(status.WholeKeysScript, (*sim.Host).WholeKeys)
+	w.Script(status.KernelScript, (*sim.Host).Switches)
+	w.Script(status.SoftwareScript, (*sim.Host).Software)
 }

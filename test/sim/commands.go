@@ -111,6 +111,7 @@ func (h *Host) run(argv []string, stdin []byte) ([]byte, error) {
 	case "sysctl":
 		if slices.Equal(argv[1:], []string{"--system"}) {
 			h.Sysctls = h.sums("/etc/sysctl.d")
+			h.remove(path.Clean(offDir))
 			return nil, nil
 		}
 	case "ctr":

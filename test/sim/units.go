@@ -1,20 +1,24 @@
 package sim
 
 import (
+	"path"
 	"slices"
 	"strings"
 )
 
-// unitStates answers systemctl show for services, which are named without their suffix.
+// unitStates answers systemctl show. Services are named without their suffix.
 func (h *Host) unitStates(names []string) string {
 	var blocks []string
 	for _, name := range names {
 		active, file := "inactive", "disabled"
-		u := h.Units[name+".service"]
+		if path.Ext(name) == "" {
+			name += ".service"
+		}
+		u := h.Units[name]
 		if u != nil && u.Active {
 			active = "active"
 		}
-		if _, known := h.exists(name + ".service"); !known {
+		if _, known := h.exists(name); !known {
 			file = ""
 		} else if u != nil && u.Enabled {
 			file = "enabled"

@@ -8,7 +8,6 @@ package kubeletflags
 import (
 	"context"
 	"errors"
-	"fmt"
 	"io/fs"
 	"maps"
 	"path"
@@ -22,6 +21,7 @@ import (
 	"github.com/ha-install/ha-install/inventory"
 	"github.com/ha-install/ha-install/provision/host"
 	"github.com/ha-install/ha-install/provision/hostfiles"
+	"github.com/ha-install/ha-install/provision/internal/declared"
 	"github.com/ha-install/ha-install/provision/kubehost"
 	"github.com/ha-install/ha-install/provision/layout"
 	"github.com/ha-install/ha-install/templates"
@@ -29,7 +29,7 @@ import (
 )
 
 // File is where kubeadm keeps the flags.
-const File = "/var/lib/kubelet/kubeadm-flags.env"
+const File = declared.KubeletFlagsFile
 
 // pendingName names the record of the flags that a worker's kubelet has not been restarted with.
 const pendingName = "kubelet-flags"
@@ -270,20 +270,15 @@ func Change(ctx context.Context, h host.Host, c *inventory.Cluster, ih inventory
 	if err != nil {
 		return err
 	}
-	if _, err := hostfiles.MarkPending(ctx, h, pendingName, nil, s.changing()...); err != nil {
-		return err
-	}
-	if err := hostfiles.Put(ctx, h, hostfiles.FromTemplates(templates.KubeletDropIn(ih))); err != nil {
-		return fmt.Errorf("write the kubelet's own configuration: %w", err)
-	}
-	if _, err := h.Upload(ctx, host.File{Path: File, Mode: 0o644, Content: []byte(s.rewritten())}); err != nil {
-		return fmt.Errorf("write the kubelet's flags: %w", err)
-	}
-	if err := restart(); err != nil {
-		return err
-	}
-	if _, err := h.Upload(ctx, host.File{Path: kubehost.JoinConfig, Mode: 0o600, Content: record}); err != nil {
-		return err
-	}
-	return hostfiles.Activate(ctx, h, pendingName)
+	return declared.Set{
+		Name: pendingName, Reasons: s.changing(), Disposable: []string{File},
+		Files: append(hostfiles.FromTemplates(templates.KubeletDropIn(ih)), host.File{Path: File, Mode: 0o644, Content: []byte(s.rewritten())}),
+		Load: func(ctx context.Context, _ []string) error {
+			if err := restart(); err != nil {
+				return err
+			}
+			_, err := h.Upload(ctx, host.File{Path: kubehost.JoinConfig, Mode: 0o600, Content: record})
+			return err
+		},
+	}.Make(ctx, h)
 }

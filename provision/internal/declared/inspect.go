@@ -1,0 +1,201 @@
+package declared
+
+import (
+	"cmp"
+	"context"
+	_ "embed"
+	"errors"
+	"fmt"
+	"io/fs"
+	"slices"
+	"strings"
+
+	"golang.org/x/sync/errgroup"
+	"k8s.io/apimachinery/pkg/util/sets"
+
+	"github.com/ha-install/ha-install/inventory"
+	"github.com/ha-install/ha-install/provision/distribution"
+	"github.com/ha-install/ha-install/provision/host"
+	"github.com/ha-install/ha-install/provision/hostpkg"
+	"github.com/ha-install/ha-install/provision/kubehost"
+	"github.com/ha-install/ha-install/provision/layout"
+	"github.com/ha-install/ha-install/provision/system"
+	"github.com/ha-install/ha-install/templates"
+)
+
+// SoftwareScript prints the programs that a host lacks, and its containers and images.
+//
+//go:embed software.sh
+var SoftwareScript string
+
+const osRelease = "/etc/os-release"
+
+// Gap is an item that a host does not have as declared, although its daemons run.
+type Gap struct {
+	Item
+	Edited bool // the file is there, with another content
+	Text   string
+	Remedy string // a clause that ends with the command
+}
+
+func (g Gap) String() string { return g.Text + "; " + g.Remedy }
+
+// Inspect compares a host with its whole declaration.
+func Inspect(ctx context.Context, r host.Reader, c *inventory.Cluster, ih inventory.Host) ([]Gap, error) {
+	h, found, err := identify(ctx, r, Host{Host: ih, Cluster: c})
+	if err != nil {
+		return nil, err
+	}
+	items, err := h.Items(found)
+	if err != nil || len(items) == 0 {
+		return nil, err
+	}
+	seen, err := h.observe(ctx, r, items)
+	if err != nil {
+		return nil, err
+	}
+	var gaps []Gap
+	for _, item := range items {
+		g := seen.judge(h, item)
+		if g.Text != "" && seen.units[item.unit].Active && !slices.ContainsFunc(gaps, func(known Gap) bool { return known.Text == g.Text }) {
+			gaps = append(gaps, g)
+		}
+	}
+	return gaps, nil
+}
+
+func identify(ctx context.Context, r host.Reader, h Host) (_ Host, found Found, _ error) {
+	seen, err := r.Stat(ctx, append([]string{layout.AdoptedFile, layout.SettingsFile}, LinkSigns...)...)
+	read := func(name string) []byte {
+		content, failed := r.ReadFile(ctx, name)
+		if !errors.Is(failed, fs.ErrNotExist) {
+			err = cmp.Or(err, failed)
+		}
+		return content
+	}
+	h.Release, h.Adopted = distribution.Identify(read(osRelease)), seen[layout.AdoptedFile].Sum != ""
+	found = Found{links: LinksIn(seen), record: Record(seen)}
+	if h.Role != inventory.RoleLoadBalancer {
+		found.pause = pauseImage.Find(read(templates.ContainerdConfigPath))
+	}
+	if h.Cluster.Balances(h.Host) {
+		found.link, _ = system.InterfaceOf(ctx, r, h.IP().String()) // another check reports a changed address
+	}
+	return h, found, err
+}
+
+// Record returns the path of the documents that kubeadm last made a master from. seen must cover layout.SettingsFile.
+func Record(seen map[string]host.FileInfo) string {
+	if _, there := seen[layout.SettingsFile]; there {
+		return layout.SettingsFile
+	}
+	return kubehost.InitConfig
+}
+
+// observed is what a host has of its items.
+type observed struct {
+	kernel
+	files                      map[string]host.FileInfo
+	units                      map[string]system.Unit
+	programs, packages, images []string // that it lacks
+}
+
+// packaged are the programs that come from the distribution's package of the same name.
+var packaged = []string{"haproxy", "keepalived", "iptables"}
+
+func (h Host) observe(ctx context.Context, r host.Reader, items []Item) (o observed, _ error) {
+	var asking errgroup.Group
+	asking.Go(func() (err error) { o.files, err = r.Stat(ctx, namesOf(FileKind, items)...); return err })
+	asking.Go(func() (err error) { o.kernel, err = readKernel(ctx, r, namesOf(SwitchKind, items)); return err })
+	asking.Go(func() error {
+		names := namesOf(UnitKind, items)
+		units, err := system.ReadUnits(ctx, r, names...)
+		if err != nil {
+			return err
+		}
+		o.units = map[string]system.Unit{}
+		for i, u := range units {
+			o.units[names[i]] = u
+		}
+		withImages := map[bool]string{true: "yes", false: "no"}[h.getsSoftware() && o.units["containerd"].Active] // ctr would wait for it
+		out, err := r.Query(ctx, append([]string{"sh", "-c", SoftwareScript, "ha-install-software", withImages}, namesOf(ProgramKind, items)...)...)
+		o.programs, o.images = parseSoftware(string(out))
+		if wanted := namesOf(PackageKind, items); err == nil && len(wanted)+len(sets.New(packaged...).Intersection(sets.New(o.programs...))) > 0 {
+			o.packages, err = hostpkg.For(h.Release.Family).Missing(ctx, r, append(wanted, packaged...))
+		}
+		return err
+	})
+	err := asking.Wait()
+	return o, err
+}
+
+// parseSoftware returns the missing programs, and the repositories of which no image in use is left. An
+// old container may outlive its image, once a newer one has taken over.
+func parseSoftware(out string) (programs, repositories []string) {
+	first, stored, _ := strings.Cut(out, "--\n")
+	have, used, kept := sets.New(strings.Fields(stored)...), sets.New[string](), sets.New[string]()
+	for line := range strings.Lines(first) {
+		switch f := strings.Fields(line); {
+		case len(f) == 2 && f[0] == "lacks":
+			programs = append(programs, f[1])
+		case len(f) > 2 && strings.ContainsAny(f[1], ":@"):
+			repository := f[1][:strings.IndexAny(f[1], ":@")]
+			if used.Insert(repository); have.Has(f[1]) {
+				kept.Insert(repository)
+			}
+		}
+	}
+	return programs, sets.List(used.Difference(kept))
+}
+
+const (
+	byApply = "run ha-install apply INVENTORY"
+	byRoot  = "run there as root: "
+)
+
+// judge returns a gap without a text if the host has the item.
+func (o observed) judge(h Host, item Item) Gap {
+	g := Gap{Item: item, Remedy: byApply}
+	if item.onHost != "" {
+		g.Remedy = byRoot + item.onHost
+	}
+	missing := map[Kind][]string{ProgramKind: o.programs, PackageKind: o.packages, ImageKind: o.images}
+	switch file := o.files[item.Name]; {
+	case item.Kind == FileKind && file.Size == 0, slices.Contains(missing[item.Kind], item.Name):
+		if g.Text = fmt.Sprintf("the %s %s is missing", item.Kind, item.Name); item.Vital {
+			g.Text += ", and the next boot needs it"
+		}
+		if item.Kind == ProgramKind && item.Name != templates.BackupProgram {
+			g.Remedy = o.remedyForProgram(h, item.Name)
+		}
+	case item.Kind == FileKind && item.Sum != "" && item.Sum != file.Sum:
+		g.Edited, g.Vital = true, false
+		g.Text = item.Name + " is not what the inventory gives it"
+		g.Remedy = "ha-install plan INVENTORY shows the difference" + keptBy[item.Name] + "; to overwrite the file, " + byApply
+	case item.Kind == UnitKind && o.units[item.Name].Disabled:
+		g.Text = item.Name + " is disabled, and would not start at the next boot"
+	case item.Kind == SwitchKind && o.offAtBoot[item.Name] != "":
+		g.Text = o.offAtBoot[item.Name] + " turns " + item.Name + " off at the next boot, and pods need it"
+		g.Remedy = byRoot + host.Quote([]string{"sed", "-i", "--follow-symlinks", "/^[^#]*" + item.Name[4:8] + ".*forward.*= *0/s/^/#/", o.offAtBoot[item.Name]})
+	case item.Kind == SwitchKind && slices.Contains(o.off, item.Name):
+		g.Text, g.Vital = item.Name+" is off, and pods need it", false // a boot turns it on
+	}
+	return g
+}
+
+// keptBy says where an edit of a file belongs.
+var keptBy = map[string]string{
+	templates.ContainerdConfigPath: ", and your own settings belong in spec.containerd",
+	templates.AuthenticationPath:   ", and your own settings belong in spec.authentication",
+	templates.SysctlPath:           ", and your own settings belong in another file beside it",
+}
+
+func (o observed) remedyForProgram(h Host, name string) string {
+	switch {
+	case !h.getsSoftware():
+		return "install it there again"
+	case !slices.Contains(packaged, name) || slices.Contains(o.packages, name):
+		return byApply
+	}
+	return "reinstall its package there"
+}

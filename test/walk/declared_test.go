@@ -1,0 +1,94 @@
+package walk
+
+import (
+	"cmp"
+	"path"
+	"regexp"
+	"strings"
+	"testing"
+
+	"github.com/ha-install/ha-install/provision/kubehost"
+	"github.com/ha-install/ha-install/provision/status"
+	"github.com/ha-install/ha-install/test/sim"
+)
+
+func (o *Operator) warnings() string { return strings.Join(o.Status(o.Current()).Warnings, "\n") }
+
+// takeAway reports false for an item that only the lab can damage.
+func takeAway(h *sim.Host, kind, name string) bool {
+	switch {
+	case kind == "unit":
+		cmp.Or(h.Units[name], h.Units[name+".service"]).Enabled = false
+	case kind == "kernel setting":
+		h.TurnOff(name)
+	case kind == "image" && strings.HasPrefix(sim.PauseImage, name):
+		delete(h.Images, sim.PauseImage)
+	case kind == "program" && h.Packages[name] != "" && name != "haproxy":
+		delete(h.Packages, name)
+	case kind == "program" && path.Base(sim.ProgramFile(name)) == path.Base(name) && name != "haproxy":
+		delete(h.Files, sim.ProgramFile(name))
+	case kind == "file" && !strings.HasPrefix(name, "/var/lib/kubelet/") && name != kubehost.KubeletConf: // root runs kubeadm for those
+		delete(h.Files, name)
+	default:
+		return false
+	}
+	return true
+}
+
+func TestEachDeclaredItemIsMissedAndBroughtBack(t *testing.T) {
+	t.Parallel()
+	var rows []sequence
+	for _, name := range []string{"lb-2", "cp-2", "w-1"} {
+		rows = append(rows, sequence{name, threeMasters, func(t *testing.T, o *Operator) {
+			ih, _ := o.Current().HostByName(name)
+			items, err := status.Declared(o.Current(), ih)
+			if err != nil || len(items) < 10 {
+				t.Fatalf("%d items, and %v", len(items), err)
+			}
+			usual := o.warnings()
+			for _, item := range items {
+				if !takeAway(o.World.Host(name), string(item.Kind), item.Name) {
+					continue
+				}
+				o.says("status", o.warnings(), item.Name+" is", "run ha-install apply INVENTORY")
+				if item.Vital && item.Kind != "kernel setting" {
+					o.refuses("reboot INVENTORY "+name, o.Current(), item.Name)
+				}
+				if o.must("apply INVENTORY"); o.warnings() != usual {
+					t.Fatalf("apply has not brought %s back:\n%s", item.Name, o.warnings())
+				}
+			}
+		}})
+	}
+	takeAll(t, rows)
+}
+
+func TestNoDeclaredItemIsMissedOnANewCluster(t *testing.T) {
+	t.Parallel()
+	var rows []sequence
+	for _, l := range Layouts {
+		rows = append(rows, sequence{l.String(), l, func(t *testing.T, o *Operator) {
+			if said := o.warnings(); regexp.MustCompile(`(?m)^(lb|cp|w)-\d: `).MatchString(said) {
+				t.Error(said)
+			}
+		}})
+	}
+	takeAll(t, rows)
+}
+
+func TestDeclaredFilesBesideThoseOfOthers(t *testing.T) {
+	t.Parallel()
+	takeAll(t, []sequence{
+		{"a later file turns forwarding off", threeMasters, func(_ *testing.T, o *Operator) {
+			o.World.Host("w-1").Put("/etc/sysctl.d/99-cis.conf", 0o644, "net.ipv4.conf.all.forwarding = 0\n")
+			o.refuses("reboot INVENTORY w-1", o.Current(), "99-cis.conf turns net.ipv4.ip_forward off")
+			o.World.Host("w-1").Put("/etc/sysctl.d/99-zz.conf", 0o644, "net.ipv4.ip_forward=1\n")
+			o.must("reboot INVENTORY w-1")
+		}},
+		{"an edit is named, and stops no reboot", threeMasters, func(_ *testing.T, o *Operator) {
+			o.World.Host("w-1").Put("/etc/crictl.yaml", 0o644, "debug: true\n")
+			o.says("status", o.warnings(), "w-1: /etc/crictl.yaml is not what the inventory gives it")
+			o.must("reboot INVENTORY w-1")
+		}},
+	})
+}
