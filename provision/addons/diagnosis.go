@@ -3,7 +3,6 @@ package addons
 import (
 	"cmp"
 	"fmt"
-	"regexp"
 	"slices"
 	"strings"
 	"time"
@@ -12,6 +11,8 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
 	"k8s.io/apimachinery/pkg/types"
+
+	"github.com/ha-install/ha-install/provision/internal/podstate"
 )
 
 // survey is what runs in an addon's namespaces.
@@ -106,34 +107,19 @@ func (s survey) diagnose(ours []ref, waiting []*unstructured.Unstructured) (d di
 
 // serves reports whether a pod has arrived. A Job's pod is ready while others still wait for its work.
 func serves(p corev1.Pod) bool {
-	return p.Spec.RestartPolicy != corev1.RestartPolicyNever && p.Spec.RestartPolicy != corev1.RestartPolicyOnFailure &&
-		slices.ContainsFunc(p.Status.Conditions, func(c corev1.PodCondition) bool {
-			return c.Type == corev1.PodReady && c.Status == corev1.ConditionTrue
-		})
+	return p.Spec.RestartPolicy != corev1.RestartPolicyNever && p.Spec.RestartPolicy != corev1.RestartPolicyOnFailure && podstate.IsReady(&p)
 }
 
-// noSuchImage matches the pull errors that do not pass by themselves.
-var noSuchImage = regexp.MustCompile(`not found|no such host|manifest unknown|pull access denied`)
-
-// crashLoop is the number of restarts from which a container counts as crashing again and again.
-const crashLoop = 2
-
 func troubleOf(p corev1.Pod) (t *trouble, restarted bool) {
-	for _, c := range slices.Concat(p.Status.InitContainerStatuses, p.Status.ContainerStatuses) {
-		name := fmt.Sprintf("container %s of Pod %s/%s", c.Name, p.Namespace, p.Name)
-		waits, ended := cmp.Or(c.State.Waiting, &corev1.ContainerStateWaiting{}), cmp.Or(c.State.Terminated, c.LastTerminationState.Terminated)
-		down := waits.Reason == "CrashLoopBackOff" || waits.Reason == "RunContainerError" || c.State.Terminated != nil && !c.Ready
-		pulling := waits.Reason == "ErrImagePull" || waits.Reason == "ImagePullBackOff"
-		switch {
-		case down && ended != nil && c.RestartCount >= crashLoop:
-			text := fmt.Sprintf("%s is in a crash loop; it last ended with code %d (%s)", name, ended.ExitCode, strings.TrimSuffix(ended.Reason+": "+oneLine(ended.Message), ": "))
-			return &trouble{name, int(c.RestartCount), text, fmt.Sprintf("kubectl -n %s logs %s -c %s", p.Namespace, p.Name, c.Name)}, true
-		case waits.Reason == "InvalidImageName", waits.Reason == "ErrImageNeverPull", pulling && noSuchImage.MatchString(waits.Message):
-			return &trouble{name, 0, name + " cannot get its image: " + oneLine(waits.Message), fmt.Sprintf("kubectl -n %s describe pod %s", p.Namespace, p.Name)}, false
-		}
-		restarted = restarted || c.RestartCount > 0
+	v := podstate.Of(&p)
+	switch name := fmt.Sprintf("container %s of Pod %s/%s", v.Container, p.Namespace, p.Name); {
+	case v.Ended != nil:
+		text := fmt.Sprintf("%s is in a crash loop; it last ended with code %d (%s)", name, v.Ended.ExitCode, strings.TrimSuffix(v.Ended.Reason+": "+oneLine(v.Ended.Message), ": "))
+		t = &trouble{name, v.Restarts, text, fmt.Sprintf("kubectl -n %s logs %s -c %s", p.Namespace, p.Name, v.Container)}
+	case v.Obstacle == podstate.NoImage:
+		t = &trouble{name, 0, name + " cannot get its image: " + oneLine(v.Message), fmt.Sprintf("kubectl -n %s describe pod %s", p.Namespace, p.Name)}
 	}
-	return nil, restarted
+	return t, v.Restarts > 0
 }
 
 // refusedPods finds controllers whose last pod the API server has refused: by a quota, a policy or a webhook.

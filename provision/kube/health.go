@@ -13,6 +13,7 @@ import (
 
 	"github.com/ha-install/ha-install/inventory"
 	"github.com/ha-install/ha-install/provision/internal/oneshot"
+	"github.com/ha-install/ha-install/provision/internal/podstate"
 	"github.com/ha-install/ha-install/provision/units"
 	"github.com/ha-install/ha-install/templates/timing"
 )
@@ -97,16 +98,7 @@ func (c *Client) ControlPlaneRunning(ctx context.Context, node string) error {
 	return nil
 }
 
-// States of a pod whose containers run.
-const (
-	podReady    = "ready"
-	podStarting = "starting"  // not ready, but younger than startsWithin
-	podUnready  = "not ready" // and should be by now
-)
-
-// startsWithin is how long a kubelet may take to mark a healthy pod ready. It probes
-// kubeadm's pods 10 s after they start, then every 10 s.
-const startsWithin = time.Minute
+const podReady, podStarting, podUnready = podstate.Ready, podstate.Starting, podstate.Unready
 
 // PodReadyOrStarting says whether a static pod in that state is, or may still become, ready.
 func PodReadyOrStarting(state string) bool { return state == podReady || state == podStarting }
@@ -114,30 +106,7 @@ func PodReadyOrStarting(state string) bool { return state == podReady || state =
 func podRuns(state string) bool { return PodReadyOrStarting(state) || state == podUnready }
 
 // podState is "ready", or why the pod is not.
-func podState(p *corev1.Pod) string {
-	for _, s := range p.Status.ContainerStatuses {
-		if w := s.State.Waiting; w != nil {
-			return w.Reason
-		}
-		if t := s.State.Terminated; t != nil {
-			return "terminated: " + t.Reason
-		}
-	}
-	for _, cond := range p.Status.Conditions {
-		if cond.Type == corev1.PodReady && cond.Status == corev1.ConditionTrue {
-			return podReady
-		}
-	}
-	if len(p.Status.ContainerStatuses) == 0 {
-		return "pending"
-	}
-	for _, s := range p.Status.ContainerStatuses {
-		if s.State.Running != nil && time.Since(s.State.Running.StartedAt.Time) < startsWithin {
-			return podStarting
-		}
-	}
-	return podUnready
-}
+func podState(p *corev1.Pod) string { return podstate.Of(p).State }
 
 // NodeReady reports whether a Node is there and Ready.
 func (c *Client) NodeReady(ctx context.Context, node string) error {

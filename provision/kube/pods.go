@@ -13,6 +13,8 @@ import (
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/labels"
+
+	"github.com/ha-install/ha-install/provision/internal/podstate"
 )
 
 // PodsByNode returns one pod of kube-system with these labels for each node
@@ -27,7 +29,7 @@ func (c *Client) PodsByNode(ctx context.Context, labelled labels.Set) (map[strin
 		if p.DeletionTimestamp != nil || p.Spec.NodeName == "" || p.Status.Phase == corev1.PodFailed || p.Status.Phase == corev1.PodSucceeded {
 			continue
 		}
-		if other := pods[p.Spec.NodeName]; other == nil || podState(&p) == podReady || podState(other) != podReady && lastOutput(&p) != "" {
+		if other := pods[p.Spec.NodeName]; other == nil || podState(&p) == podReady || podState(other) != podReady && podstate.Of(&p).Output != "" {
 			pods[p.Spec.NodeName] = &p
 		}
 	}
@@ -35,29 +37,7 @@ func (c *Client) PodsByNode(ctx context.Context, labelled labels.Set) (map[strin
 }
 
 // PodTrouble says why a pod is not ready, with its last output; "" when it is ready.
-func PodTrouble(p *corev1.Pod) string {
-	state := podState(p)
-	if state == podReady {
-		return ""
-	}
-	if out := lastOutput(p); out != "" {
-		return fmt.Sprintf("%s; last output: %q", state, out[strings.LastIndex(out, "\n")+1:])
-	}
-	return state
-}
-
-// lastOutput is the pod's newest termination message.
-func lastOutput(p *corev1.Pod) string {
-	out := ""
-	for _, s := range p.Status.ContainerStatuses {
-		for _, t := range []*corev1.ContainerStateTerminated{s.LastTerminationState.Terminated, s.State.Terminated} {
-			if t != nil && strings.TrimSpace(t.Message) != "" {
-				out = strings.TrimSpace(t.Message)
-			}
-		}
-	}
-	return out
-}
+func PodTrouble(p *corev1.Pod) string { return podstate.Of(p).Trouble() }
 
 // troubles describes pods of one namespace that are not ready, each with its
 // node and its last warning.

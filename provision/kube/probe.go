@@ -14,6 +14,8 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/util/intstr"
+
+	"github.com/ha-install/ha-install/provision/internal/podstate"
 )
 
 const (
@@ -258,7 +260,7 @@ func (c *Client) clientPodsSucceeded(ctx context.Context, namespace, name string
 	var starting []*corev1.Pod
 	succeeded := 0
 	for _, p := range list.Items {
-		switch out := lastOutput(&p); {
+		switch out := podstate.Of(&p).Output; {
 		case exitedWell(&p):
 			succeeded++
 		case out != "":

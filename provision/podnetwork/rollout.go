@@ -21,6 +21,7 @@ import (
 	"github.com/ha-install/ha-install/provision/internal/daemons"
 	"github.com/ha-install/ha-install/provision/internal/diagnose"
 	"github.com/ha-install/ha-install/provision/internal/netplugin"
+	"github.com/ha-install/ha-install/provision/internal/podstate"
 	"github.com/ha-install/ha-install/provision/internal/workload"
 	"github.com/ha-install/ha-install/provision/kube"
 	"github.com/ha-install/ha-install/provision/phase"
@@ -46,7 +47,7 @@ const hopelessRestarts = 3
 // UnlessAgentCrashes ends a wait during which one of the plugin's agents keeps crashing. Earlier crashes
 // alone do not count: their cause may be what this run has repaired.
 func UnlessAgentCrashes(s *session.Session, c phase.Check) phase.Check {
-	t, run, before := netplugin.Of(s.Cluster).Traits(), c.Run, map[types.UID]int32{}
+	t, run, before := netplugin.Of(s.Cluster).Traits(), c.Run, map[types.UID]int{}
 	c.Every, c.Run = time.Second, func(ctx context.Context) error {
 		waiting := run(ctx)
 		if waiting == nil {
@@ -61,28 +62,17 @@ func UnlessAgentCrashes(s *session.Session, c phase.Check) phase.Check {
 			return waiting
 		}
 		for _, p := range pods.Items {
-			restarts, down := crashes(p)
+			v := podstate.Of(&p)
 			if first, seen := before[p.UID]; !seen {
-				before[p.UID] = restarts
-			} else if restarts > first && restarts >= hopelessRestarts && down != "" {
+				before[p.UID] = v.Restarts
+			} else if v.Restarts > first && v.Restarts >= hopelessRestarts && v.Ended != nil && v.Ended.ExitCode != 0 {
 				return phase.Final(fmt.Errorf("%w: %s's agent on %s\nwhy: %s\nrun: kubectl -n %s logs %s --all-containers; correct its values or the host, then the same command again",
-					failure.ErrCrash, t.Name, p.Spec.NodeName, lastWords(ctx, client, p, down), p.Namespace, p.Name))
+					failure.ErrCrash, t.Name, p.Spec.NodeName, lastWords(ctx, client, p, v.Container), p.Namespace, p.Name))
 			}
 		}
 		return waiting
 	}
 	return c
-}
-
-// crashes returns a pod's restarts, and the name of a container that is down.
-func crashes(p corev1.Pod) (restarts int32, down string) {
-	for _, c := range slices.Concat(p.Status.InitContainerStatuses, p.Status.ContainerStatuses) {
-		restarts += c.RestartCount
-		if end := cmp.Or(c.State.Terminated, c.LastTerminationState.Terminated); c.State.Running == nil && end != nil && end.ExitCode != 0 {
-			down = c.Name
-		}
-	}
-	return restarts, down
 }
 
 // lastWords reads the log, because the kubelet cuts the end off the termination message of a pod with many containers.

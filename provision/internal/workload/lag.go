@@ -13,6 +13,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
 
+	"github.com/ha-install/ha-install/provision/internal/podstate"
 	"github.com/ha-install/ha-install/provision/kube"
 )
 
@@ -40,8 +41,6 @@ const (
 	settleWithin = 20 * time.Second
 	// pullWithin covers two more attempts to pull an image.
 	pullWithin = time.Minute
-	// loopRestarts is how often a container restarts before that counts as a loop.
-	loopRestarts = 2
 )
 
 // Lagging returns the controllers that are below their levels. A controller that was deleted or
@@ -128,29 +127,18 @@ func judgePod(p *corev1.Pod) (trouble string, o outlook) {
 	if p.DeletionTimestamp != nil {
 		return "is terminating", o
 	}
-	if c := condition(p, corev1.PodScheduled); c.Reason == corev1.PodReasonUnschedulable {
-		// Preemption, or a volume that is being provisioned, will make a place for it.
-		if p.Status.NominatedNodeName == "" && !strings.Contains(c.Message, "unbound immediate") {
-			o.patience = settleWithin
-		}
-		message, _, _ := strings.Cut(c.Message, " preemption: ")
-		return "fits on no node: " + message, o
+	switch v := podstate.Of(p); v.Obstacle {
+	case podstate.AwaitsPlace:
+		return "fits on no node: " + v.Message, o
+	case podstate.Unschedulable:
+		return "fits on no node: " + v.Message, outlook{patience: settleWithin}
+	case podstate.Crashing:
+		return fmt.Sprintf("crashes in container %s (%s)", v.Container, v.Trouble()), outlook{patience: settleWithin, restarts: v.Restarts, running: v.Ended == nil}
+	case podstate.NoImage, podstate.Blocked: // a registry may be among the workloads that are moving
+		return "cannot start: " + v.Message, outlook{patience: pullWithin}
+	default:
+		return "is not ready (" + v.Trouble() + ")", o
 	}
-	trouble = "is not ready (" + kube.PodTrouble(p) + ")"
-	for _, s := range slices.Concat(p.Status.InitContainerStatuses, p.Status.ContainerStatuses) {
-		waiting := cmp.Or(s.State.Waiting, &corev1.ContainerStateWaiting{})
-		switch {
-		case s.Ready:
-		case s.RestartCount >= loopRestarts:
-			return fmt.Sprintf("crashes in container %s (%s)", s.Name, kube.PodTrouble(p)),
-				outlook{patience: settleWithin, restarts: int(s.RestartCount), running: s.State.Running != nil}
-		case slices.Contains([]string{"InvalidImageName", "ErrImageNeverPull"}, waiting.Reason):
-			return "cannot start: " + waiting.Message, outlook{patience: settleWithin}
-		case slices.Contains([]string{"ErrImagePull", "ImagePullBackOff", "CreateContainerConfigError"}, waiting.Reason):
-			return "cannot start: " + waiting.Message, outlook{patience: pullWithin}
-		}
-	}
-	return trouble, o
 }
 
 // lastWarning returns the controller's own complaint, or "". A Deployment's events are on its

@@ -11,6 +11,7 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
+	"github.com/ha-install/ha-install/provision/internal/podstate"
 	"github.com/ha-install/ha-install/provision/kube"
 )
 
@@ -94,14 +95,5 @@ func countReady(pods []corev1.Pod) (n int) {
 
 // Ready reports whether a pod is ready, and is not terminating.
 func Ready(p *corev1.Pod) bool {
-	return p.DeletionTimestamp == nil && condition(p, corev1.PodReady).Status == corev1.ConditionTrue
-}
-
-func condition(p *corev1.Pod, of corev1.PodConditionType) corev1.PodCondition {
-	for _, c := range p.Status.Conditions {
-		if c.Type == of {
-			return c
-		}
-	}
-	return corev1.PodCondition{}
+	return p.DeletionTimestamp == nil && podstate.IsReady(p)
 }

@@ -1,0 +1,145 @@
+// Package podstate says why a pod is not ready. How long to wait for that is up to its callers.
+package podstate
+
+import (
+	"cmp"
+	"fmt"
+	"regexp"
+	"slices"
+	"strings"
+	"time"
+
+	corev1 "k8s.io/api/core/v1"
+)
+
+// Obstacle is what keeps a pod from becoming ready.
+type Obstacle int
+
+// The obstacles.
+const (
+	None          Obstacle = iota // it is ready, or on its way
+	AwaitsPlace                   // preemption, or a volume that is being provisioned, will make room for it
+	Unschedulable                 // it fits on no node
+	Crashing                      // a container has restarted again and again
+	NoImage                       // its image does not exist
+	Blocked                       // a pull has failed, or a Secret is missing; that may pass
+)
+
+// The states of a pod whose containers all run.
+const (
+	Ready    = "ready"
+	Starting = "starting"  // not ready, but younger than StartsWithin
+	Unready  = "not ready" // and should be by now
+)
+
+// StartsWithin is how long a kubelet may take to mark a healthy pod ready. It probes
+// kubeadm's pods 10 s after they start, then every 10 s.
+const StartsWithin = time.Minute
+
+// loopRestarts is how often a container restarts before that counts as a loop.
+const loopRestarts = 2
+
+// Verdict is what a pod's status says.
+type Verdict struct {
+	// State is Ready, or else a word or two, such as the kubelet's reason.
+	State string
+	Obstacle
+	Container string // that has the obstacle
+	Message   string // of the scheduler or the kubelet
+	Restarts  int    // of all its containers
+	// Ended is the last end of a crashing container; nil while that makes another attempt.
+	Ended *corev1.ContainerStateTerminated
+	// Output is the newest termination message.
+	Output string
+}
+
+// noSuchImage matches the pull errors that do not pass by themselves.
+var noSuchImage = regexp.MustCompile(`not found|no such host|manifest unknown|pull access denied`)
+
+// Of judges a pod. Of several obstacles it takes the first container's, beginning with the init containers.
+func Of(p *corev1.Pod) Verdict {
+	v := Verdict{State: stateOf(p)}
+	if c := condition(p, corev1.PodScheduled); c.Reason == corev1.PodReasonUnschedulable {
+		if v.Obstacle = Unschedulable; p.Status.NominatedNodeName != "" || strings.Contains(c.Message, "unbound immediate") {
+			v.Obstacle = AwaitsPlace
+		}
+		v.Message, _, _ = strings.Cut(c.Message, " preemption: ")
+	}
+	for _, s := range slices.Concat(p.Status.InitContainerStatuses, p.Status.ContainerStatuses) {
+		if v.Restarts += int(s.RestartCount); s.Ready && s.State.Terminated != nil { // an init container that has done its work
+			continue
+		}
+		for _, end := range []*corev1.ContainerStateTerminated{s.LastTerminationState.Terminated, s.State.Terminated} {
+			if end != nil {
+				v.Output = cmp.Or(strings.TrimSpace(end.Message), v.Output)
+			}
+		}
+		if v.Obstacle == None && !s.Ready {
+			v.judge(s)
+		}
+	}
+	return v
+}
+
+func (v *Verdict) judge(s corev1.ContainerStatus) {
+	waiting := cmp.Or(s.State.Waiting, &corev1.ContainerStateWaiting{})
+	switch pulling := waiting.Reason == "ErrImagePull" || waiting.Reason == "ImagePullBackOff"; {
+	case waiting.Reason == "InvalidImageName", waiting.Reason == "ErrImageNeverPull", pulling && noSuchImage.MatchString(waiting.Message):
+		v.Obstacle = NoImage
+	case pulling, waiting.Reason == "CreateContainerConfigError":
+		v.Obstacle = Blocked
+	case s.RestartCount >= loopRestarts:
+		if v.Obstacle = Crashing; s.State.Terminated != nil || waiting.Reason == "CrashLoopBackOff" || waiting.Reason == "RunContainerError" {
+			v.Ended = cmp.Or(s.State.Terminated, s.LastTerminationState.Terminated, &corev1.ContainerStateTerminated{Reason: waiting.Reason})
+		}
+	default:
+		return
+	}
+	v.Container, v.Message = s.Name, waiting.Message
+}
+
+func stateOf(p *corev1.Pod) string {
+	young := false
+	for _, s := range p.Status.ContainerStatuses {
+		switch {
+		case s.State.Waiting != nil:
+			return s.State.Waiting.Reason
+		case s.State.Terminated != nil:
+			return "terminated: " + s.State.Terminated.Reason
+		case s.State.Running != nil:
+			young = young || time.Since(s.State.Running.StartedAt.Time) < StartsWithin
+		}
+	}
+	switch {
+	case IsReady(p):
+		return Ready
+	case len(p.Status.ContainerStatuses) == 0:
+		return "pending"
+	case young:
+		return Starting
+	}
+	return Unready
+}
+
+// IsReady reports whether the kubelet has marked a pod ready.
+func IsReady(p *corev1.Pod) bool { return condition(p, corev1.PodReady).Status == corev1.ConditionTrue }
+
+func condition(p *corev1.Pod, of corev1.PodConditionType) corev1.PodCondition {
+	for _, c := range p.Status.Conditions {
+		if c.Type == of {
+			return c
+		}
+	}
+	return corev1.PodCondition{}
+}
+
+// Trouble is the state with the last line of the output; "" for a ready pod.
+func (v Verdict) Trouble() string {
+	switch {
+	case v.State == Ready:
+		return ""
+	case v.Output != "":
+		return fmt.Sprintf("%s; last output: %q", v.State, v.Output[strings.LastIndex(v.Output, "\n")+1:])
+	}
+	return v.State
+}
