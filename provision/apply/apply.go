@@ -13,6 +13,7 @@ import (
 	"github.com/ha-install/ha-install/provision/cordon"
 	"github.com/ha-install/ha-install/provision/endpoint"
 	"github.com/ha-install/ha-install/provision/inputs"
+	"github.com/ha-install/ha-install/provision/internal/look"
 	"github.com/ha-install/ha-install/provision/internal/rejoin"
 	"github.com/ha-install/ha-install/provision/kubeletcert"
 	"github.com/ha-install/ha-install/provision/node"
@@ -46,6 +47,7 @@ func WorkflowWith(o Options) session.Workflow {
 			return session.Job{}, err
 		}
 		return session.Job{
+			Asks:         func(ctx context.Context, ih inventory.Host, q *look.Questions) { asks(ctx, k, ih, q) },
 			Begin:        func(ctx context.Context) error { return begin(ctx, k) },
 			Safe:         func() bool { return len(bareMasters(k)) > 0 },
 			KeepsMasters: func() bool { return len(bareMasters(k)) == 0 },

@@ -8,6 +8,9 @@ func ReadOnly(h Host) Host { return readOnly{h} }
 
 type readOnly struct{ Host }
 
+// Unwrap returns the host behind the wrapper, for reading.
+func (r readOnly) Unwrap() Reader { return r.Host }
+
 func (r readOnly) refuse(what string) error { return &ReadOnlyError{Host: r.Name(), What: what} }
 
 func (r readOnly) Run(_ context.Context, cmd Command) ([]byte, error) {

@@ -46,7 +46,7 @@ func RunPreflight(ctx context.Context, s *session.Session, software *bundle.Bund
 			readers[ih.Name] = h
 		}
 	}
-	options.ConnectErrors, options.CAFingerprint = maps.Clone(s.Down()), runningCAFingerprint(ctx, s)
+	options.ConnectErrors, options.CAFingerprint = maps.Clone(s.Down()), runningCAFingerprint(phase.Reusing(ctx), s)
 	maps.Copy(options.ConnectErrors, s.LeftOut())
 	if r := s.Admission().Rotation; r != nil {
 		options.RotatingCAs = []string{hostfacts.Fingerprint(r.OldCAPEM()), hostfacts.Fingerprint(r.Next.CAPEM())}

@@ -18,6 +18,7 @@ import (
 	"github.com/ha-install/ha-install/provision/hostfiles"
 	"github.com/ha-install/ha-install/provision/inputs"
 	"github.com/ha-install/ha-install/provision/internal/keyring"
+	"github.com/ha-install/ha-install/provision/internal/look"
 	"github.com/ha-install/ha-install/provision/kubehost"
 	"github.com/ha-install/ha-install/provision/phase"
 	"github.com/ha-install/ha-install/provision/pki"
@@ -160,6 +161,14 @@ func secretsByMaster(ctx context.Context, k *Kit) (map[string]*Secrets, error) {
 	err := k.Each(ctx, k.Cluster.ControlPlanes(), func(ctx context.Context, ih inventory.Host, h host.Host) error {
 		if k.Cluster.IsAdopted() && k.Established && !k.Facts[ih.Name].Etcd {
 			return nil // an interrupted push may have left a part of the files
+		}
+		if k.Facts[ih.Name].Marker.Cluster == k.Cluster.Metadata.Name {
+			look.Take(ctx, h, func(q *look.Questions) {
+				_, _ = keyring.Retired(ctx, q)
+				for _, name := range pki.Names {
+					q.Files = append(q.Files, path.Join(kubehost.PKIDir, name))
+				}
+			})
 		}
 		s, err := readWithRetiredKeys(ctx, withNewCAs(h, k.Admission().Rotation), k.Cluster)
 		if errors.Is(err, fs.ErrNotExist) || errors.Is(err, state.ErrNotOurs) {

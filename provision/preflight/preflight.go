@@ -13,6 +13,7 @@ import (
 	"github.com/ha-install/ha-install/inventory"
 	"github.com/ha-install/ha-install/provision/host"
 	"github.com/ha-install/ha-install/provision/hostfacts"
+	"github.com/ha-install/ha-install/provision/phase"
 	"github.com/ha-install/ha-install/provision/units"
 	"github.com/ha-install/ha-install/templates/timing"
 )
@@ -89,7 +90,7 @@ func gather(ctx context.Context, c *inventory.Cluster, hosts map[string]host.Rea
 			facts[i], found[i] = f, findingsFor(h.Name, CheckConnection, ok("a root shell over SSH"))
 			found[i] = append(found[i], findingsFor(h.Name, CheckFirewall, checkFirewall(ctx, checkedHost{c, opt, h, f}, reader))...)
 			if opt.Balancers {
-				found[i] = append(found[i], findingsFor(h.Name, CheckForeignFiles, checkBalancerOf(ctx, c, h, reader))...)
+				found[i] = append(found[i], findingsFor(h.Name, CheckForeignFiles, checkBalancerOf(phase.Reusing(ctx), c, h, reader))...)
 			}
 			if opt.Software != nil {
 				found[i] = append(found[i], findingsFor(h.Name, CheckSoftware, decideSoftware(c.Spec.Software.Source, opt.Software(ctx, h, reader)))...)

@@ -17,7 +17,7 @@ import (
 // awaitEarlierSteps waits for the steps that a killed run left running on the hosts. Call it
 // before any probe or decision: a running kubeadm reset would delete new files.
 func (s *Session) awaitEarlierSteps(ctx context.Context, run *phase.Runner) error {
-	running, err := s.runningSteps(ctx)
+	running, err := s.runningSteps(phase.Reusing(ctx))
 	if err != nil || len(running) == 0 {
 		return err
 	}

@@ -8,6 +8,9 @@ import (
 
 	"github.com/ha-install/ha-install/inventory"
 	"github.com/ha-install/ha-install/provision/internal/applied"
+	"github.com/ha-install/ha-install/provision/internal/gatekeeper"
+	"github.com/ha-install/ha-install/provision/internal/look"
+	"github.com/ha-install/ha-install/provision/layout"
 	"github.com/ha-install/ha-install/provision/phase"
 )
 
@@ -34,6 +37,8 @@ type Job struct {
 	Hosts *Session
 	// Without are the hosts of the user's file that the job removes, or knows to be lost.
 	Without []inventory.Host
+	// Asks notes what the job will ask a host, so that one command can answer it all. See look.Take.
+	Asks func(context.Context, inventory.Host, *look.Questions)
 	// Begin reads the cluster and decides what to do. A run holds the lock by then.
 	Begin func(context.Context) error
 	// Safe reports, after Begin, whether the job may go on where the gatekeeper's table limits its verb.
@@ -72,10 +77,12 @@ func (w Workflow) Run(ctx context.Context, s *Session, approved *Plan, run *phas
 	run.Dropouts = s
 	locked := cmp.Or(job.Hosts, s)
 	return locked.WithLock(ctx, w.Verb, run, func(ctx context.Context) error {
+		ctx = phase.WithReadings(ctx) // the decision, the approved plan's check and the run read the hosts once
+		locked.lookFor(ctx, job)
 		if err := locked.awaitEarlierSteps(ctx, run); err != nil {
 			return err
 		}
-		ctx = phase.WithReadings(ctx) // the decision, the approved plan's check and the run read the hosts once
+		ctx = phase.WithReadings(ctx) // waiting for steps has ended the first ones
 		stages, err := w.decide(ctx, s, job, run.Notify)
 		if err != nil {
 			return err
@@ -112,10 +119,14 @@ func (w Workflow) open(ctx context.Context, s *Session, tell func(string)) (job 
 	var last *applied.Record
 	var reading sync.WaitGroup
 	given := s.Only(func(inventory.Host) bool { return true })
-	reading.Go(func() { last, _ = given.LastApplied(ctx) }) // the masters that answer stand in
+	early := phase.Reusing(phase.WithReadings(ctx))
+	s.look(early, s.Cluster.ControlPlanes(), func(_ inventory.Host, q *look.Questions) {
+		q.Files = []string{applied.File, gatekeeper.MaintenanceFile, layout.EndpointChangeFile}
+	})
+	reading.Go(func() { last, _ = given.LastApplied(early) }) // the masters that answer stand in
 	var absences bool
-	reading.Go(func() { absences = given.hasAbsences(ctx) })
-	err = s.readEndpointChange(ctx)
+	reading.Go(func() { absences = given.hasAbsences(early) })
+	err = s.readEndpointChange(early)
 	if reading.Wait(); err == nil && absences {
 		err = w.leaveOutAbsent(ctx, s)
 	}
@@ -154,6 +165,7 @@ func (w Workflow) planWith(ctx context.Context, s *Session, planner phase.Planne
 	if err != nil {
 		return Plan{}, err
 	}
+	view.lookFor(ctx, job)
 	stages, err := w.decide(ctx, view, job, tell)
 	if err != nil {
 		return Plan{}, err

@@ -50,6 +50,13 @@ const maxArguments = 64 << 10
 // first few reads use an open shell. Later ones use SFTP, which costs a login and sudo
 // once, but no process per file. From far away all use a shell, which takes one round trip, not three.
 func (h *SSH) ReadFile(ctx context.Context, name string) ([]byte, error) {
+	seen := h.picture(ctx)
+	if found, unknown := seen.stat(name); len(found)+len(unknown) == 0 {
+		return nil, h.fileError("read", name, &host.RunError{Code: exitMissing})
+	}
+	if content, known := seen.answer(h.question("read", name)); known {
+		return content, nil
+	}
 	content, err := phase.AskOnce(ctx, h.question("read", name), func() ([]byte, error) { return h.readFile(ctx, name) })
 	return bytes.Clone(content), err
 }
@@ -91,16 +98,7 @@ func (h *SSH) readsByShell(ctx context.Context) bool {
 // readByCommand reads a file without SFTP. It reports why a read fails, where SFTP says
 // only "failure", and lets preflight inspect hosts that lack sftp-server.
 func (h *SSH) readByCommand(ctx context.Context, name string) ([]byte, error) {
-	plain, explaining := execution{argv: []string{"cat", "--", name}}, execution{argv: script(readScript, "read", name), quick: true}
-	var out []byte
-	var err error
-	far := timing.LinkOf(ctx).Far() // then a process costs less than a second round trip
-	if !far {
-		out, err = h.query(ctx, plain)
-	}
-	if far || errors.As(err, new(*host.RunError)) {
-		out, err = h.query(ctx, explaining)
-	}
+	out, err := h.query(ctx, execution{argv: script(readScript, "read", name), quick: true})
 	if err != nil {
 		return nil, h.fileError("read", name, err)
 	}
@@ -127,12 +125,25 @@ func (h *SSH) fileError(verb, name string, err error) error {
 // entry. It follows symbolic links, except dangling ones. Sum is filled for regular files
 // only.
 func (h *SSH) Stat(ctx context.Context, paths ...string) (map[string]host.FileInfo, error) {
-	found, err := phase.AskOnce(ctx, h.question("stat", paths...), func() (map[string]host.FileInfo, error) { return h.stat(ctx, paths) })
-	return maps.Clone(found), err
+	found, unknown := h.picture(ctx).stat(paths...)
+	more, err := phase.AskOnce(ctx, h.question("stat", unknown...), func() (map[string]host.FileInfo, error) { return h.stat(ctx, unknown) })
+	if err != nil {
+		return nil, err
+	}
+	maps.Copy(found, more)
+	return found, nil
 }
 
 // sumsDir is where a host remembers the checksums of its programs until its next boot; see stat.sh.
 const sumsDir = "/run/ha-install-sums"
+
+func (h *SSH) sumsEnv() map[string]string {
+	env := map[string]string{"SUMS": h.sumsDir}
+	if h.fence.Load() != nil { // a verb that takes no lock leaves nothing on a host
+		env["KEEP_SUMS"] = "yes"
+	}
+	return env
+}
 
 func (h *SSH) stat(ctx context.Context, paths []string) (map[string]host.FileInfo, error) {
 	found := map[string]host.FileInfo{}
@@ -164,10 +175,7 @@ func (h *SSH) statSome(ctx context.Context, text, how string, paths []string, fo
 	errs := &tail{max: maxArguments * 4}
 	x := execution{argv: script(text, "stat", paths...), stderr: errs, fenced: how}
 	if how == "" { // an upload is judged by the bytes themselves
-		x.env = map[string]string{"SUMS": h.sumsDir}
-		if h.fence.Load() != nil { // a verb that takes no lock leaves nothing on a host
-			x.env["KEEP_SUMS"] = "yes"
-		}
+		x.env = h.sumsEnv()
 	}
 	err := h.idempotent(ctx, func(l *link) (err error) {
 		*errs = tail{max: errs.max}

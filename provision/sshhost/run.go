@@ -35,6 +35,9 @@ const stderrKept = 4 << 10
 // Query runs a command that changes nothing, as root, and returns its standard
 // output. It runs again on a new connection when the old one was lost.
 func (h *SSH) Query(ctx context.Context, argv ...string) ([]byte, error) {
+	if out, known := h.picture(ctx).answer(h.question("query", argv...)); known {
+		return out, nil
+	}
 	out, err := phase.AskOnce(ctx, h.question("query", argv...), func() ([]byte, error) { return h.query(ctx, execution{argv: argv}) })
 	return bytes.Clone(out), err
 }

@@ -11,8 +11,10 @@ import (
 	"github.com/ha-install/ha-install/provision/host"
 	"github.com/ha-install/ha-install/provision/internal/declared"
 	"github.com/ha-install/ha-install/provision/internal/gatekeeper"
+	"github.com/ha-install/ha-install/provision/internal/look"
 	"github.com/ha-install/ha-install/provision/internal/staticpod"
 	"github.com/ha-install/ha-install/provision/kube"
+	"github.com/ha-install/ha-install/provision/phase"
 	"github.com/ha-install/ha-install/provision/session"
 	"github.com/ha-install/ha-install/provision/system"
 	"github.com/ha-install/ha-install/provision/units"
@@ -50,14 +52,7 @@ func (c *hostChecks) run(ctx context.Context, probes *masterProbes) {
 	}
 	c.check("its clock and certificates", func() error { return c.probe(ctx, h, probes) })
 	c.check("whether an operation is running", func() (err error) { st.held, err = h.Holder(ctx); return err })
-	c.check("whether an operation is unfinished", func() (err error) {
-		st.files, err = gatekeeper.ReadHost(ctx, h, c.ih.Role)
-		return err
-	})
-	c.check("what its next boot needs", func() (err error) {
-		st.gaps, err = declared.Inspect(ctx, h, c.session.Cluster, c.ih)
-		return err
-	})
+	c.checks.Go(func() { c.files(ctx, h) })
 	if st.Balances || st.LocalBalancer {
 		c.checks.Go(func() { balancerStatus(ctx, h, st) })
 		c.vips(ctx, h)
@@ -72,7 +67,6 @@ func (c *hostChecks) run(ctx context.Context, probes *masterProbes) {
 		c.check("its static pods", func() error { return c.staticPods(ctx, h) })
 		c.check("its backup schedule", func() (err error) { st.Schedule, err = readScheduleStatus(ctx, h); return err })
 		c.check("what its controllers have loaded", func() (err error) { st.unloaded, err = unloadedCertificates(ctx, c.ih, h); return err })
-		c.check("its certificates", func() (err error) { st.damaged, err = readDamagedFiles(ctx, h); return err })
 	}
 	c.renewal(ctx, h)
 	c.checks.Wait()
@@ -81,6 +75,23 @@ func (c *hostChecks) run(ctx context.Context, probes *masterProbes) {
 		if unit != OK {
 			c.logs.request(c.ih)
 		}
+	}
+}
+
+// files starts the checks that share one look at the host's files.
+func (c *hostChecks) files(ctx context.Context, h host.Reader) {
+	ctx = phase.Reusing(phase.WithReadings(ctx))
+	st, cluster, master := c.st, c.session.Cluster, c.ih.Role == inventory.RoleControlPlane
+	look.Take(ctx, h, func(q *look.Questions) {
+		declared.Host{Host: c.ih, Cluster: cluster}.NoteFiles(ctx, q)
+		if _, _ = gatekeeper.ReadHost(ctx, q, c.ih.Role); master {
+			_, _ = readDamagedFiles(ctx, q)
+		}
+	})
+	c.check("whether an operation is unfinished", func() (err error) { st.files, err = gatekeeper.ReadHost(ctx, h, c.ih.Role); return err })
+	c.check("what its next boot needs", func() (err error) { st.gaps, err = declared.Inspect(ctx, h, cluster, c.ih); return err })
+	if master {
+		c.check("its certificates", func() (err error) { st.damaged, err = readDamagedFiles(ctx, h); return err })
 	}
 }
 

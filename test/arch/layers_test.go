@@ -44,7 +44,7 @@ var layers = []string{
 	"provision/node/internal/spread upstream addonsource hostpkg boot copies relay preflight netpolicy clusterdns schedule versions haproxy",
 	"firewall hostfacts linkprobe provision/internal/helm",
 	"backup hostfiles sshhost provision/internal/staticpod provision/internal/keyring",
-	"layout system sshconn",
+	"layout system sshconn provision/internal/look",
 	"kubehost provision/internal/netplugin provision/internal/admission provision/internal/unlisted provision/internal/workload provision/internal/diagnose",
 	"host etcd kube provision/internal/dependents provision/internal/drift provision/restore/internal/atrest",
 	"objects registry debs rpms quorum phase pki certs bundle sftpio sshconfig probe release failure",

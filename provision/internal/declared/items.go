@@ -49,6 +49,9 @@ type Found struct {
 
 var pauseImage = regexp.MustCompile(`[^\s"']*/pause:[^\s"']*`)
 
+// unknown stands for a value that only the hosts have.
+const unknown = "unknown"
+
 // Items lists the whole declaration.
 func (h Host) Items(found Found) (all []Item, err error) {
 	if h.Role != inventory.RoleLoadBalancer {
@@ -57,8 +60,8 @@ func (h Host) Items(found Found) (all []Item, err error) {
 		}
 	}
 	if h.Cluster.RunsHAProxy(h.Host) {
-		link := cmp.Or(found.link, "unknown")
-		files, err := h.BalancerFiles(templates.Balancer{CAPEM: []byte("unknown"), Link: link, Interface: cmp.Or(h.Cluster.BalancingOn(h.Host).Spec.LoadBalancer.Interface, link)})
+		link := cmp.Or(found.link, unknown)
+		files, err := h.BalancerFiles(templates.Balancer{CAPEM: []byte(unknown), Link: link, Interface: cmp.Or(h.Cluster.BalancingOn(h.Host).Spec.LoadBalancer.Interface, link)})
 		if err != nil {
 			return nil, err
 		}
@@ -80,7 +83,7 @@ func (h Host) Items(found Found) (all []Item, err error) {
 func (h Host) nodeItems(found Found) ([]Item, error) {
 	const unit = "kubelet"
 	var files []templates.File
-	var unknown []string
+	var opaque []string
 	if !h.Adopted {
 		egress, err := templates.EgressFiles(h.Cluster, templates.Egress{})
 		if err == nil {
@@ -90,18 +93,18 @@ func (h Host) nodeItems(found Found) ([]Item, error) {
 			return nil, err
 		}
 		for _, f := range egress {
-			unknown = append(unknown, f.Path)
+			opaque = append(opaque, f.Path)
 		}
 	}
 	if h.Cluster.Spec.Network.HasIPv6() {
-		unknown = append(unknown, templates.SysctlPath, templates.FlannelConflistPath)
+		opaque = append(opaque, templates.SysctlPath, templates.FlannelConflistPath)
 	}
 	for i, f := range files {
 		if f.Path == templates.ContainerdConfigPath && found.pause != nil {
 			files[i].Content = pauseImage.ReplaceAllLiteral(f.Content, found.pause)
 		}
 	}
-	all := append(h.Node(hostfiles.FromTemplates(files), true).items(unit, unknown...), named(ProgramKind, unit, h.nodePrograms()...)...)
+	all := append(h.Node(hostfiles.FromTemplates(files), true).items(unit, opaque...), named(ProgramKind, unit, h.nodePrograms()...)...)
 	joined := h.joinedFiles(found.record)
 	for _, name := range slices.Sorted(maps.Keys(joined)) {
 		all = append(all, Item{Kind: FileKind, Name: name, Vital: !h.Adopted || name != KubeletFlagsFile, unit: unit, onHost: joined[name]})
@@ -112,11 +115,9 @@ func (h Host) nodeItems(found Found) ([]Item, error) {
 	return all, nil
 }
 
-func (h Host) timerItems() (all []Item, err error) {
-	add := func(s Set, failed error) {
-		unit := s.Units[0].Name
-		all, err = slices.Concat(all, s.items(unit, templates.BackupConfigPath, templates.BackupCopyDir), named(ProgramKind, unit, templates.BackupProgram)), cmp.Or(err, failed)
-	}
+// timers returns the sets of a master's timers, with empty credentials.
+func (h Host) timers() (all []Set, err error) {
+	add := func(s Set, failed error) { all, err = append(all, s), cmp.Or(err, failed) }
 	if spec := h.Cluster.Spec; h.Role == inventory.RoleControlPlane {
 		if spec.Backup.Schedule != "" {
 			add(h.Backups(make([]templates.CopyKeys, len(spec.Backup.Copies)), h.Release.SELinux))
@@ -125,17 +126,26 @@ func (h Host) timerItems() (all []Item, err error) {
 			add(h.Renewal(h.Release.SELinux))
 		}
 	}
+	return all, err
+}
+
+func (h Host) timerItems() (all []Item, _ error) {
+	timers, err := h.timers()
+	for _, s := range timers {
+		unit := s.Units[0].Name
+		all = slices.Concat(all, s.items(unit, templates.BackupConfigPath, templates.BackupCopyDir), named(ProgramKind, unit, templates.BackupProgram))
+	}
 	for i := range all { // a timer is no reason to refuse an urgent reboot
 		all[i].Vital = false
 	}
 	return all, err
 }
 
-// items gives no sum to the files whose paths begin with one of unknown.
-func (s Set) items(unit string, unknown ...string) (all []Item) {
+// items gives no sum to the files whose paths begin with one of opaque.
+func (s Set) items(unit string, opaque ...string) (all []Item) {
 	for _, f := range s.Files {
 		item := named(FileKind, unit, f.Path)[0]
-		if !slices.ContainsFunc(unknown, func(prefix string) bool { return strings.HasPrefix(f.Path, prefix) }) {
+		if !slices.ContainsFunc(opaque, func(prefix string) bool { return strings.HasPrefix(f.Path, prefix) }) {
 			item.Sum = hostfiles.Sum(f)
 		}
 		all = append(all, item)

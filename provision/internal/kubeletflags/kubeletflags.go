@@ -34,6 +34,9 @@ const File = declared.KubeletFlagsFile
 // pendingName names the record of the flags that a worker's kubelet has not been restarted with.
 const pendingName = "kubelet-flags"
 
+// PendingFile is that record.
+var PendingFile = hostfiles.PendingFile(pendingName)
+
 const configDir, nodeIP = "config-dir", "node-ip"
 
 var assignment = regexp.MustCompile(`(?m)^KUBELET_KUBEADM_ARGS="(.*)"$`)

@@ -5,7 +5,7 @@
 # The directory $SUMS, if set, has the sums of large programs; with $KEEP_SUMS, new ones are added.
 
 # Every write changes a file's ctime, which no program can set back.
-stamp() { stat -L -c '%d-%i %s %Z %z' -- "$1" 2>/dev/null; }
+stamp() { stat -L -c '%d-%i %s %Z %z' -- "$@" 2>/dev/null; }
 
 # learn hashes the program $1 and keeps the sum. It leaves out a file that has just changed: a
 # second write in the same tick of the clock would go unnoticed.
@@ -17,28 +17,40 @@ learn() {
 	return 0
 }
 
-# remembered prints the sum of $1, or fails.
+# remembered prints the sum of $1, whose stamp is $now, or fails. It notes in $large a file that is slow to hash.
 remembered() {
-	[ -n "${SUMS-}" ] && [ -x "$1" ] && now=$(stamp "$1") || return 1
-	record=$SUMS/${now%% *} size=${now#* }
+	record=${SUMS-}/${now%% *} size=${now#* }
 	changed=${size#* } size=${size%% *}
 	changed=${changed%% *}
-	[ "$size" -ge 1048576 ] || return 1
-	{ read -r sum was <"$record" && [ "$was" = "$now" ] || learn "$1"; } 2>/dev/null || return 1
-	printf '%s  %s\0' "$sum" "$1"
+	[ "${size:-0}" -ge 1048576 ] || return 1
+	if [ -n "${SUMS-}" ] && [ -x "$1" ] && { read -r sum was <"$record" && [ "$was" = "$now" ] || learn "$1"; } 2>/dev/null; then
+		printf '%s  %s\0' "$sum" "$1"
+	else
+		large=yes
+		return 1
+	fi
 }
 
 stat -L --printf '%f %s %Y %n\0' -- "$@"
 printf -- '--\0'
 n=$#
 for f in "$@"; do
-	if [ -f "$f" ] && ! remembered "$f"; then set -- "$@" "$f"; fi
+	if [ -f "$f" ]; then set -- "$@" "$f"; fi
 	if [ -L "$f" ] && [ ! -e "$f" ]; then stat --printf '%f %s %Y %n\0' -- "$f"; fi
+done
+shift "$n"
+[ $# -gt 0 ] || exit 0
+stamps=$(stamp "$@") || stamps='' # a file has vanished, so the lines are out of step
+n=$# large='' newline=${IFS#??}
+for f in "$@"; do
+	now=${stamps%%"$newline"*} stamps=${stamps#*"$newline"}
+	remembered "$f" || set -- "$@" "$f"
 done
 shift "$n"
 # OpenSSL knows the processor's instructions for it, coreutils do not: binaries
 # take a quarter of the time. It has no way to write of names with two lines.
 sums() {
+	[ -n "$large" ] || return 1
 	case $* in
 	*'
 '*) return 1 ;;

@@ -1,0 +1,53 @@
+package apply
+
+import (
+	"context"
+
+	"github.com/ha-install/ha-install/inventory"
+	"github.com/ha-install/ha-install/provision/certs"
+	"github.com/ha-install/ha-install/provision/controlplane"
+	"github.com/ha-install/ha-install/provision/hostfiles"
+	"github.com/ha-install/ha-install/provision/hostpkg"
+	"github.com/ha-install/ha-install/provision/internal/kubeletflags"
+	"github.com/ha-install/ha-install/provision/internal/look"
+	"github.com/ha-install/ha-install/provision/internal/staticpod"
+	"github.com/ha-install/ha-install/provision/kubehost"
+	"github.com/ha-install/ha-install/provision/layout"
+	"github.com/ha-install/ha-install/provision/node"
+	"github.com/ha-install/ha-install/provision/podnetwork"
+	"github.com/ha-install/ha-install/templates"
+)
+
+// asks notes the questions of a run that finds nothing to do. It leaves out ctr, which hangs on a stopped
+// containerd. The quick suite counts the commands that remain.
+func asks(ctx context.Context, k *node.Kit, ih inventory.Host, q *look.Questions) {
+	d, err := k.Declared(ctx, ih)
+	if err != nil {
+		return
+	}
+	d.NoteFiles(ctx, q)
+	d.NoteSteps(ctx, q)
+	_, _ = node.ReadHostFacts(ctx, q)
+	q.Paths = append(q.Paths, templates.HAProxyConfigPath, kubehost.DiscoveryFile)
+	if k.Bundle != nil {
+		_, _ = hostpkg.For(d.Release.Family).Missing(ctx, q, nil)
+		items, _ := k.ItemsOf(ctx, ih)
+		for _, item := range items {
+			if item.Dest != "" {
+				q.Paths = append(q.Paths, item.Dest)
+			}
+		}
+	}
+	if ih.Role == inventory.RoleLoadBalancer {
+		return
+	}
+	_, _ = podnetwork.ReadLinks(ctx, k.Cluster, q)
+	_, _ = hostfiles.OursBut(ctx, q, templates.EgressPatterns(), nil)
+	q.Files = append(q.Files, kubeletflags.File, kubeletflags.PendingFile, node.ClusterCAFile, certs.KubeletServer, kubehost.KubeletConfig)
+	if ih.Role == inventory.RoleControlPlane {
+		_, _ = staticpod.Read(ctx, q, ih)
+		_, _ = q.Query(ctx, "sh", "-c", controlplane.EtcdCommandScript)
+		q.Paths = append(q.Paths, previousAuthentication)
+		q.Files = append(q.Files, layout.EtcdManifest, kubehost.PKIDir+"/apiserver.crt")
+	}
+}

@@ -1,0 +1,39 @@
+package declared
+
+import (
+	"context"
+
+	"github.com/ha-install/ha-install/inventory"
+	"github.com/ha-install/ha-install/provision/host"
+	"github.com/ha-install/ha-install/provision/internal/look"
+	"github.com/ha-install/ha-install/templates"
+)
+
+// NoteFiles notes the files that Inspect and the steps will ask about, whatever links the host turns out to have.
+func (h Host) NoteFiles(ctx context.Context, q *look.Questions) {
+	known, _, _ := identify(ctx, q, h)
+	if h.Release.Family == nil {
+		h.Release = known.Release
+	}
+	items, _ := h.Items(Found{links: Links{true, true}}) // the true question reports that
+	q.Paths = append(q.Paths, namesOf(FileKind, items)...)
+}
+
+// NoteSteps notes what else the steps ask of a host that is as declared.
+func (h Host) NoteSteps(ctx context.Context, q *look.Questions) {
+	var sets []Set
+	if h.Role != inventory.RoleLoadBalancer {
+		sets = append(sets, h.Node([]host.File{{Path: templates.SysctlPath}}, true))
+	}
+	if files, err := h.BalancerFiles(templates.Balancer{CAPEM: []byte(unknown), Interface: unknown}); err == nil {
+		sets = append(sets, Balancer(files))
+		q.Files = append(q.Files, templates.HAProxyConfigPath)
+	}
+	timers, _ := h.timers() // as above
+	if len(timers) > 0 {
+		q.Paths, q.Files = append(append(q.Paths, templates.BackupProgram), templates.ReceiveUnits()...), append(q.Files, templates.BackupConfigPath)
+	}
+	for _, s := range append(sets, timers...) {
+		_, _ = s.Read(ctx, q)
+	}
+}
