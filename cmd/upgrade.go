@@ -134,7 +134,7 @@ func (f *upgradeFlags) add(c *cobra.Command) {
 	flags.DurationVar(&f.options.DrainTimeout, "drain-timeout", cordon.DefaultDrainTimeout, "how long to wait for each node to drain")
 	flags.BoolVar(&f.options.DeleteUnmanaged, "delete-unmanaged-pods", false, "also delete pods that no controller will recreate")
 	addWorkloadFlags(c, &f.options.Workloads)
-	flags.BoolVar(&f.options.AcceptConfig, "accept-config", false, "let the inventory override the ConfigMaps kubeadm-config, kubelet-config and kube-proxy")
+	flags.BoolVar(&f.options.AcceptConfig, "accept-config", false, "let the inventory overwrite edits on the masters, and in the ConfigMaps kubeadm-config, kubelet-config and kube-proxy")
 	flags.BoolVar(&f.options.AcceptRemoved, "accept-removed-apis", false, "upgrade even if clients use APIs that the new version removes")
 	cli.GroupFlag(c, &f.options.Group, "after the masters, upgrade only the workers of this group of the inventory, and stop")
 	flags.IntVar(&f.options.WorkersAtOnce, "workers-at-once", 1, "how many workers are upgraded at a time")

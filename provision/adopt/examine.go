@@ -17,6 +17,7 @@ import (
 
 	"github.com/ha-install/ha-install/inventory"
 	"github.com/ha-install/ha-install/provision/host"
+	"github.com/ha-install/ha-install/provision/internal/handedit"
 	"github.com/ha-install/ha-install/provision/kubehost"
 	"github.com/ha-install/ha-install/provision/layout"
 	"github.com/ha-install/ha-install/provision/node"
@@ -82,9 +83,9 @@ type foundHost struct {
 	// The rest is set on masters only.
 	secrets    *node.Secrets
 	secretsErr error
-	sans       []string              // of the API server's certificate
-	pods       map[string]corev1.Pod // by component
-	edits      map[string]edit       // by component: how the pod differs from the inventory's
+	sans       []string                 // of the API server's certificate
+	pods       map[string]corev1.Pod    // by component
+	edits      map[string]handedit.Edit // by component: how the pod differs from the inventory's
 	editsErr   error
 }
 

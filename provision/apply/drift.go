@@ -14,6 +14,7 @@ import (
 	"github.com/ha-install/ha-install/provision/host"
 	"github.com/ha-install/ha-install/provision/hostfiles"
 	"github.com/ha-install/ha-install/provision/internal/drift"
+	"github.com/ha-install/ha-install/provision/internal/handedit"
 	"github.com/ha-install/ha-install/provision/internal/kubeletflags"
 	"github.com/ha-install/ha-install/provision/internal/staticpod"
 	"github.com/ha-install/ha-install/provision/layout"
@@ -27,13 +28,17 @@ import (
 // files say so any more. That is not an error, because replacing a master may be urgent.
 func reportDrift(k *node.Kit) phase.Check {
 	return phase.Check{Name: "what the cluster runs with", Run: func(ctx context.Context) error {
-		var fields, processes, kubelets []string
-		var fieldsErr, processesErr, kubeletsErr error
+		var fields, processes, kubelets, edits []string
+		var fieldsErr, processesErr, kubeletsErr, editsErr error
 		var wg sync.WaitGroup
 		wg.Go(func() { fields, fieldsErr = droppedFields(ctx, k) })
 		wg.Go(func() { processes, processesErr = outdatedProcesses(ctx, k) })
 		wg.Go(func() { kubelets, kubeletsErr = outdatedKubelets(ctx, k) })
+		wg.Go(func() { edits, editsErr = editsOnNodes(ctx, k) })
 		wg.Wait()
+		if len(edits) > 0 {
+			phase.Tell(ctx, "apply leaves these settings alone, but an upgrade would drop them:\n  "+strings.Join(edits, "\n  "))
+		}
 		const rollOut = "\nha-install upgrade INVENTORY rolls that out, even without a version change, one master at a time"
 		if len(fields) > 0 {
 			phase.Tell(ctx, "the cluster has other values for these fields than the inventory now gives them, and apply does not change them on existing nodes:\n  "+
@@ -46,7 +51,7 @@ func reportDrift(k *node.Kit) phase.Check {
 			phase.Tell(ctx, "these kubelets run with other settings than their host or group has, and apply does not restart them:\n  "+
 				strings.Join(kubelets, "\n  ")+"\nha-install upgrade INVENTORY rolls that out, even without a version change, one node at a time")
 		}
-		if err := phase.Join(fieldsErr, processesErr, kubeletsErr); err != nil && ctx.Err() == nil {
+		if err := phase.Join(fieldsErr, processesErr, kubeletsErr, editsErr); err != nil && ctx.Err() == nil {
 			phase.Tell(ctx, "did not compare all that the cluster runs with the inventory: "+err.Error())
 		}
 		return ctx.Err()
@@ -129,15 +134,35 @@ func outdatedKubelets(ctx context.Context, k *node.Kit) (all []string, err error
 		flags, err := kubeletflags.Read(ctx, h, ih)
 		return strings.Join(flags.Changes(), ", "), err
 	})
+	return byText(changes), err
+}
+
+// editsOnNodes has a line for each set of nodes with the same edits.
+func editsOnNodes(ctx context.Context, k *node.Kit) ([]string, error) {
+	running, _ := k.SplitByInService(k.Connected(k.Remaining(k.Cluster.Nodes())))
+	configs := handedit.Configs{Cluster: k.Cluster}
+	edits, err := session.Gather(ctx, k.Session, running, func(ctx context.Context, ih inventory.Host, h host.Host) (string, error) {
+		found, err := configs.OnNode(ctx, h, ih)
+		var texts []string
+		for _, f := range found {
+			texts = append(texts, f.String())
+		}
+		return strings.Join(texts, "\n    "), err
+	})
+	return byText(edits), err
+}
+
+// byText has a line for each text but the empty one, which begins with the nodes that have it.
+func byText(texts map[string]string) (all []string) {
 	nodes := map[string][]string{}
-	for name, fields := range changes {
-		if fields != "" {
-			nodes[fields] = append(nodes[fields], name)
+	for name, text := range texts {
+		if text != "" {
+			nodes[text] = append(nodes[text], name)
 		}
 	}
-	for fields, names := range nodes {
-		all = append(all, strings.Join(slices.Sorted(slices.Values(names)), ", ")+": "+fields)
+	for text, names := range nodes {
+		all = append(all, strings.Join(slices.Sorted(slices.Values(names)), ", ")+": "+text)
 	}
 	slices.Sort(all)
-	return all, err
+	return all
 }

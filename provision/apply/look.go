@@ -8,6 +8,7 @@ import (
 	"github.com/ha-install/ha-install/provision/controlplane"
 	"github.com/ha-install/ha-install/provision/hostfiles"
 	"github.com/ha-install/ha-install/provision/hostpkg"
+	"github.com/ha-install/ha-install/provision/internal/handedit"
 	"github.com/ha-install/ha-install/provision/internal/kubeletflags"
 	"github.com/ha-install/ha-install/provision/internal/look"
 	"github.com/ha-install/ha-install/provision/internal/staticpod"
@@ -43,7 +44,8 @@ func asks(ctx context.Context, k *node.Kit, ih inventory.Host, q *look.Questions
 	}
 	_, _ = podnetwork.ReadLinks(ctx, k.Cluster, q)
 	_, _ = hostfiles.OursBut(ctx, q, templates.EgressPatterns(), nil)
-	q.Files = append(q.Files, kubeletflags.File, kubeletflags.PendingFile, node.ClusterCAFile, certs.KubeletServer, kubehost.KubeletConfig)
+	q.Files = append(q.Files, kubeletflags.File, kubeletflags.PendingFile, node.ClusterCAFile, certs.KubeletServer)
+	handedit.Note(q, ih)
 	if ih.Role == inventory.RoleControlPlane {
 		_, _ = staticpod.Read(ctx, q, ih)
 		_, _ = q.Query(ctx, "sh", "-c", controlplane.EtcdCommandScript)

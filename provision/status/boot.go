@@ -15,6 +15,7 @@ import (
 	"github.com/ha-install/ha-install/provision/host"
 	"github.com/ha-install/ha-install/provision/internal/declared"
 	"github.com/ha-install/ha-install/provision/internal/gatekeeper"
+	"github.com/ha-install/ha-install/provision/internal/handedit"
 	"github.com/ha-install/ha-install/provision/session"
 )
 
@@ -22,6 +23,7 @@ import (
 var (
 	KernelScript   = declared.KernelScript
 	SoftwareScript = declared.SoftwareScript
+	RenderScript   = handedit.RenderScript
 )
 
 // Declared lists all that status expects a host of Debian's family to have.
@@ -29,11 +31,15 @@ func Declared(c *inventory.Cluster, ih inventory.Host) ([]declared.Item, error) 
 	return declared.Host{Host: ih, Cluster: c, Release: distribution.Identify([]byte("ID=debian"))}.Items(declared.Found{})
 }
 
+// inMotion reports whether the inventory describes another cluster, or an interrupted run has changed a part of it.
+func inMotion(found gatekeeper.Found) bool {
+	return slices.ContainsFunc(found.Findings, func(f gatekeeper.Finding) bool { return f.State < gatekeeper.Reboot })
+}
+
 // certain drops the gaps that unfinished work or another inventory may explain.
 func certain(gaps []declared.Gap, found gatekeeper.Found) []declared.Gap {
-	inMotion := slices.ContainsFunc(found.Findings, func(f gatekeeper.Finding) bool { return f.State < gatekeeper.Reboot })
 	return slices.DeleteFunc(slices.Clone(gaps), func(g declared.Gap) bool {
-		return g.Kind != declared.UnitKind && inMotion || !g.Vital && found.Superseded != nil || g.Edited && len(found.Findings) > 0
+		return g.Kind != declared.UnitKind && inMotion(found) || !g.Vital && found.Superseded != nil || g.Edited && len(found.Findings) > 0
 	})
 }
 
@@ -50,7 +56,11 @@ func (c *evaluation) declaration() {
 		for _, g := range certain(h.gaps, c.st.found) {
 			hosts[g.String()] = append(hosts[g.String()], h.Name)
 		}
+		for _, text := range c.undoneByUpgrade(h.edits) {
+			hosts[text] = append(hosts[text], h.Name)
+		}
 	}
+	c.warnings = append(c.warnings, c.undoneByUpgrade(c.st.edits)...)
 	for _, text := range slices.Sorted(maps.Keys(hosts)) {
 		names := hosts[text]
 		if len(names) > fewHosts {

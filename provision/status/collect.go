@@ -10,6 +10,7 @@ import (
 	"github.com/ha-install/ha-install/provision/addons"
 	"github.com/ha-install/ha-install/provision/etcd"
 	"github.com/ha-install/ha-install/provision/internal/gatekeeper"
+	"github.com/ha-install/ha-install/provision/internal/handedit"
 	"github.com/ha-install/ha-install/provision/kube"
 	"github.com/ha-install/ha-install/provision/session"
 	"github.com/ha-install/ha-install/provision/units"
@@ -34,11 +35,12 @@ func Collect(ctx context.Context, s *session.Session) Status {
 		st.Quorum = s.Etcd.ProbeSettled(looking, etcd.Options{ReadOnly: true, Disk: true, Inputs: true})
 	})
 	ready := make(chan *kube.Client, len(st.Hosts))
-	probes := newMasterProbes(s.Cluster)
+	probes, configs := newMasterProbes(s.Cluster), &handedit.Configs{Cluster: s.Cluster}
 	for i, ih := range s.Cluster.Spec.Hosts {
 		st.Hosts[i] = HostStatus{Name: ih.Name, Role: ih.Role, Zone: ih.Zone, Balances: s.Cluster.Balances(ih), SSH: OK}
 		st.Hosts[i].LocalBalancer, st.Hosts[i].address = s.Cluster.HasLocalBalancer(ih), ih.IP().String()
-		wg.Go(func() { (&hostChecks{session: s, ih: ih, st: &st.Hosts[i], logs: logs}).run(asked, probes) })
+		checks := &hostChecks{session: s, ih: ih, st: &st.Hosts[i], logs: logs, configs: configs}
+		wg.Go(func() { checks.run(asked, probes) })
 		if ih.Role == inventory.RoleControlPlane {
 			apis.Go(func() {
 				if st.Hosts[i].APIServer = apiServerStatus(asked, s, ih, ready); st.Hosts[i].APIServer != OK {
@@ -47,10 +49,7 @@ func Collect(ctx context.Context, s *session.Session) Status {
 			})
 		}
 	}
-	wg.Go(func() {
-		apis.Wait()
-		close(ready)
-	})
+	wg.Go(func() { apis.Wait(); close(ready) })
 	var known apiState
 	var reading gatekeeper.Reading
 	wg.Go(func() {
@@ -59,6 +58,7 @@ func Collect(ctx context.Context, s *session.Session) Status {
 			wg.Go(func() { st.extensions = findDeadExtensions(looking, known.client) })
 			wg.Go(func() { st.Addons = addons.States(looking, known.client, withNetwork(s.Cluster)) })
 			wg.Go(func() { reading.API, _ = gatekeeper.ReadAPI(looking, known.client) }) // the hosts' files stand in
+			wg.Go(func() { st.edits = editedConfigMaps(looking, known.client, configs) })
 			wg.Go(func() { st.plugin = checkPlugin(looking, s.Cluster, known.client) })
 		}
 		st.DNS = dnsStatus(looking, s, known)
@@ -70,8 +70,7 @@ func Collect(ctx context.Context, s *session.Session) Status {
 	if distance := timing.LinkOf(ctx).Distance(); distance >= timing.SlowLink {
 		st.LinkRoundTrip = units.Seconds(distance.Round(time.Millisecond))
 	}
-	st.found = st.find(s.Cluster, reading)
-	st.Running = runningOperations(st.Hosts)
+	st.found, st.Running = st.find(s.Cluster, reading), runningOperations(st.Hosts)
 	st.Took = units.Seconds(time.Since(began).Round(time.Millisecond))
 	st.Evaluate()
 	return st

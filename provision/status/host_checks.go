@@ -11,6 +11,7 @@ import (
 	"github.com/ha-install/ha-install/provision/host"
 	"github.com/ha-install/ha-install/provision/internal/declared"
 	"github.com/ha-install/ha-install/provision/internal/gatekeeper"
+	"github.com/ha-install/ha-install/provision/internal/handedit"
 	"github.com/ha-install/ha-install/provision/internal/look"
 	"github.com/ha-install/ha-install/provision/internal/staticpod"
 	"github.com/ha-install/ha-install/provision/kube"
@@ -26,6 +27,7 @@ type hostChecks struct {
 	ih      inventory.Host
 	st      *HostStatus
 	logs    *logReader
+	configs *handedit.Configs
 
 	checks sync.WaitGroup
 	mu     sync.Mutex
@@ -84,12 +86,16 @@ func (c *hostChecks) files(ctx context.Context, h host.Reader) {
 	st, cluster, master := c.st, c.session.Cluster, c.ih.Role == inventory.RoleControlPlane
 	look.Take(ctx, h, func(q *look.Questions) {
 		declared.Host{Host: c.ih, Cluster: cluster}.NoteFiles(ctx, q)
+		handedit.Note(q, c.ih)
 		if _, _ = gatekeeper.ReadHost(ctx, q, c.ih.Role); master {
 			_, _ = readDamagedFiles(ctx, q)
 		}
 	})
 	c.check("whether an operation is unfinished", func() (err error) { st.files, err = gatekeeper.ReadHost(ctx, h, c.ih.Role); return err })
 	c.check("what its next boot needs", func() (err error) { st.gaps, err = declared.Inspect(ctx, h, cluster, c.ih); return err })
+	if c.ih.Role != inventory.RoleLoadBalancer {
+		c.check("its settings", func() (err error) { st.edits, err = c.configs.OnNode(ctx, h, c.ih); return err })
+	}
 	if master {
 		c.check("its certificates", func() (err error) { st.damaged, err = readDamagedFiles(ctx, h); return err })
 	}

@@ -15,6 +15,7 @@ import (
 	"github.com/ha-install/ha-install/provision/internal/applied"
 	"github.com/ha-install/ha-install/provision/internal/declared"
 	"github.com/ha-install/ha-install/provision/internal/gatekeeper"
+	"github.com/ha-install/ha-install/provision/internal/handedit"
 	"github.com/ha-install/ha-install/provision/internal/unlisted"
 	"github.com/ha-install/ha-install/provision/quorum"
 	"github.com/ha-install/ha-install/provision/schedule"
@@ -70,6 +71,8 @@ type Status struct {
 	lifetime       time.Duration // of the masters' certificates
 	adopted        bool
 	unlisted       unlisted.Nodes
+	edits          []handedit.Finding // of ConfigMaps
+	lockedOut      bool
 	noRoomForPods  bool
 	found          gatekeeper.Found
 	extensions     extensions
@@ -167,6 +170,7 @@ type HostStatus struct {
 	outdated []string // sentences about processes that have not read their files
 	unloaded []string // see unloadedCertificates
 	gaps     []declared.Gap
+	edits    []handedit.Finding
 	pem      map[string][]byte // certificates, by file
 	damaged  damagedFiles
 	// damagedForKubelet lists those of kubeletFiles that do not parse.

@@ -34,6 +34,7 @@ func (u *clusterUpgrade) ready() phase.Phase {
 		balancer.PreparedForFailover(u.Session),
 		u.configAgrees(),
 		u.componentsAgree(),
+		u.mastersAgree(),
 		u.dnsUpgradable(),
 		u.noRemovedAPIsInUse(),
 	}

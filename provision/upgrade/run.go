@@ -9,6 +9,7 @@ import (
 	"github.com/ha-install/ha-install/inventory"
 	"github.com/ha-install/ha-install/provision/bundle"
 	"github.com/ha-install/ha-install/provision/cordon"
+	"github.com/ha-install/ha-install/provision/internal/handedit"
 	"github.com/ha-install/ha-install/provision/internal/rehearse"
 	"github.com/ha-install/ha-install/provision/kube"
 	"github.com/ha-install/ha-install/provision/node"
@@ -34,7 +35,7 @@ type Options struct {
 	Group string
 	// WorkersAtOnce is how many workers are upgraded at a time; 0 means one.
 	WorkersAtOnce int
-	// AcceptConfig lets the inventory overwrite differing values in kubeadm-config.
+	// AcceptConfig lets the inventory overwrite differing values in kubeadm's ConfigMaps, and on the masters.
 	AcceptConfig bool
 	// AcceptRemoved allows the upgrade although clients use APIs that the new version removes.
 	AcceptRemoved bool
@@ -74,6 +75,7 @@ type clusterUpgrade struct {
 
 	due      hostCache[bool]          // whether the host needs the upgrade
 	binaries hostCache[[]bundle.Item] // the binaries to replace
+	edits    hostCache[[]handedit.Finding]
 
 	dns podnetwork.DNSRollout
 }

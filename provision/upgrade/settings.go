@@ -1,6 +1,7 @@
 package upgrade
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -92,7 +93,8 @@ func (u *clusterUpgrade) pendingSettings(ctx context.Context, ih inventory.Host)
 		return pending, nil
 	}
 	onMaster, err := u.pendingOnMaster(ctx, ih, h)
-	return append(pending, onMaster...), failure.OnHost(ih.Name, err)
+	edits, failed := u.undoneEdits(ctx, ih)
+	return slices.Concat(pending, onMaster, edits), failure.OnHost(ih.Name, cmp.Or(err, failed))
 }
 
 // pendingOnMaster returns what a master's certificate, manifests and processes lack.

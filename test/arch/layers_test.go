@@ -35,7 +35,7 @@ var layers = []string{
 	"gate provision/internal/repoint provision/internal/daemons provision/internal/safeguard",
 	"endpoint inputs",
 	"session",
-	"provision/internal/gatekeeper",
+	"provision/internal/gatekeeper provision/internal/handedit",
 	"state provision/internal/applied",
 
 	// Leaves, which know nothing of sessions.

@@ -12,4 +12,5 @@ func teachDiagnosis(w *sim.World) {
 	w.Script(status.WholeKeysScript, (*sim.Host).WholeKeys)
 	w.Script(status.KernelScript, (*sim.Host).Switches)
 	w.Script(status.SoftwareScript, (*sim.Host).Software)
+	w.Script(status.RenderScript, (*sim.Host).RenderRecord)
 }

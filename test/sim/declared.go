@@ -60,3 +60,12 @@ func ProgramFile(name string) string {
 	}
 	return "/usr/local/bin/" + name
 }
+
+// RenderRecord answers status.RenderScript.
+func (h *Host) RenderRecord(args []string) ([]byte, error) {
+	documents := string(h.Files[args[0]].Content)
+	if !strings.Contains(documents, "kubernetesVersion: "+h.programVersion("kubeadm")+"\n") {
+		return nil, nil
+	}
+	return h.Render([]string{documents})
+}

@@ -47,6 +47,8 @@ type Operator struct {
 	changed bool // by the last command
 	points  int  // the cut points of the last command
 	steps   []Step
+
+	editsByHand bool
 }
 
 // Step is one command or event of a walk. A Step with only a File names the current inventory.
@@ -269,6 +271,11 @@ func (o *Operator) Status(file *inventory.Cluster) status.Status {
 	faults := o.World.Faults(inventory.HostNames(file.ControlPlanes()))
 	for _, name := range o.offAmong(file.Spec.Hosts) {
 		faults = append(faults, name+" is off")
+	}
+	for _, text := range st.Warnings {
+		if strings.Contains(text, "settings that the inventory lacks") && !o.editsByHand {
+			o.wrong("status takes our own work for an edit: %s", text)
+		}
 	}
 	if st.State == quorum.Pass && len(faults) > 0 {
 		o.wrong("status says PASS, but %s", strings.Join(faults, "; "))

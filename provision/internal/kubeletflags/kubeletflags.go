@@ -185,6 +185,18 @@ func (s State) isOurs(name string) bool {
 		slices.ContainsFunc(s.given, func(given flags) bool { return given[name] != nil && !given.same(s.want, name) })
 }
 
+// OfOthers returns the flags that neither kubeadm nor any inventory has given the kubelet.
+func (s State) OfOthers() (args []inventory.Arg) {
+	for _, name := range slices.Sorted(maps.Keys(s.have)) {
+		if s.mayBeOurs(name) && !s.isOurs(name) && name != nodeIP {
+			for _, value := range s.have.values(name) {
+				args = append(args, inventory.Arg{Name: name, Value: value})
+			}
+		}
+	}
+	return args
+}
+
 // changing returns the sorted names of the flags that the kubelet must be restarted for.
 func (s State) changing() []string {
 	if s.have == nil {
