@@ -41,6 +41,9 @@ func (s *Session) Readmit(ctx context.Context) error {
 		return err
 	}
 	a.Admission = gatekeeper.Admit(a.verb, gatekeeper.Find(a.whole.Cluster, reading, a.without...))
+	if reading.LockedOut {
+		a.Warnings = append(a.Warnings, gatekeeper.LockedOutText+"; ha-install status INVENTORY prints the command that restores it")
+	}
 	return a.Refusal
 }
 
@@ -67,7 +70,7 @@ func (s *Session) readForGatekeeper(ctx context.Context, withAPI bool, without [
 	maps.Copy(r.Hosts, s.absent)
 	var api sync.WaitGroup
 	if withAPI && s.Cluster.Spec.Network.CNI.Managed() {
-		api.Go(func() { r.API = s.askAPI(ctx) })
+		api.Go(func() { r.API, r.LockedOut = s.askAPI(ctx) })
 	}
 	var mu sync.Mutex
 	err := s.Each(ctx, s.Connected(s.Cluster.Spec.Hosts), func(ctx context.Context, ih inventory.Host, h host.Host) error {
@@ -94,18 +97,19 @@ func (s *Session) readForGatekeeper(ctx context.Context, withAPI bool, without [
 }
 
 // askAPI returns nil if no API server answers. It asks one after the other, and does not wait for one that hangs.
-func (s *Session) askAPI(ctx context.Context) *gatekeeper.API {
+func (s *Session) askAPI(ctx context.Context) (_ *gatekeeper.API, lockedOut bool) {
 	for _, ih := range s.Connected(s.Cluster.ControlPlanes()) {
 		ctx, cancel := timing.WithTimeout(ctx, gatekeeperPatience, timing.SurveyTrips)
 		var known *gatekeeper.API
 		if client, err := s.API(ctx, ih); err == nil {
-			known, _ = gatekeeper.ReadAPI(ctx, client) // the hosts' files stand in
+			known, err = gatekeeper.ReadAPI(ctx, client) // the hosts' files stand in
+			lockedOut = gatekeeper.LockedOut(err)
 		}
-		if cancel(); known != nil {
-			return known
+		if cancel(); known != nil || lockedOut {
+			return known, lockedOut
 		}
 	}
-	return nil
+	return nil, false
 }
 
 // runningEtcd returns those of the named addresses at which etcd has a certificate of the cluster, sorted.

@@ -12,6 +12,7 @@ import (
 
 	"github.com/ha-install/ha-install/inventory"
 	"github.com/ha-install/ha-install/provision/clusterdns"
+	"github.com/ha-install/ha-install/provision/internal/gatekeeper"
 	"github.com/ha-install/ha-install/provision/kube"
 	"github.com/ha-install/ha-install/provision/netpolicy"
 	"github.com/ha-install/ha-install/provision/podnetwork"
@@ -76,7 +77,7 @@ func dnsStatus(ctx context.Context, s *session.Session, a apiState) *clusterdns.
 
 func (a apiState) fill(st *Status, plugin inventory.CNIPlugin) {
 	if a.leaderErr != nil {
-		st.LeaderErr = statusText(a.leaderErr)
+		st.LeaderErr, st.lockedOut = statusText(a.leaderErr), gatekeeper.LockedOut(a.leaderErr)
 	}
 	for _, l := range a.leaders {
 		st.Leaders = append(st.Leaders, LeaderName{l.Component, l.Node})

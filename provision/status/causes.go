@@ -89,6 +89,7 @@ func (c *evaluation) causes() []Cause {
 		return []Cause{}
 	}
 	all := slices.Concat(
+		c.accessCauses(),
 		c.masterCauses(),
 		c.hostCauses(inventory.RoleLoadBalancer),
 		c.staleBalancerCauses(),
@@ -111,6 +112,16 @@ func (c *evaluation) causes() []Cause {
 		sure = c.redundancyCauses()
 	}
 	return slices.Concat([]Cause{}, c.inventoryCauses(), sure, c.extensionCauses(), vague, c.uncheckedCauses())
+}
+
+// accessCauses precede those whose commands need the API.
+func (c *evaluation) accessCauses() []Cause {
+	i := slices.IndexFunc(c.st.Hosts, func(h HostStatus) bool { return h.APIServer == OK })
+	if !c.st.lockedOut || i < 0 {
+		return nil
+	}
+	return []Cause{Cause{Kind: "locked-out", Host: c.st.Hosts[i].Name, Text: gatekeeper.LockedOutText}.
+		fixedBy(gatekeeper.LockedOutCommand).onHost().noting(gatekeeper.LockedOutNote)}
 }
 
 // needThreeMasters are the interrupted operations that cannot go on with two.

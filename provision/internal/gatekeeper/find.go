@@ -19,7 +19,8 @@ type Reading struct {
 	Hosts map[string]Host // by name; one that does not answer has no entry
 	API   *API            // nil if no API server answers
 	// Unlisted are those of Suspects on which an etcd of the cluster runs.
-	Unlisted []string
+	Unlisted  []string
+	LockedOut bool // see the function
 }
 
 // Found is what a Reading means for an inventory.
