@@ -117,7 +117,7 @@ if have ip; then
 	ip -o addr show 2>/dev/null | lines addr
 	ip -4 route show 2>/dev/null | lines routed
 	ip -6 route show 2>/dev/null | lines routed6
-	ip neigh show 2>/dev/null | lines neighbour
+	ip -s neigh show 2>/dev/null | lines neighbour
 	# The interfaces that the kernel configures from router advertisements. systemd-networkd and
 	# NetworkManager read those themselves, and set accept_ra to 0.
 	learnt=$({ ip -6 route show proto ra && ip -6 -o addr show scope global dynamic; } 2>/dev/null)

@@ -1,16 +1,19 @@
 package hostfacts
 
 import (
+	"fmt"
 	"net/netip"
 	"slices"
 	"strings"
+	"time"
 )
 
 // Neighbour is an entry of the host's ARP or NDP table.
 type Neighbour struct {
 	Address netip.Addr
-	MAC     string // "" if nobody has answered
-	State   string // as ip(8) prints it: "REACHABLE", "DELAY", "FAILED", ...
+	MAC     string        // "" if nobody has answered
+	State   string        // as ip(8) prints it: "REACHABLE", "DELAY", "FAILED", ...
+	Age     time.Duration // since it last answered, in whole seconds
 }
 
 // DisabledModule is a line of modprobe's configuration that keeps a module from loading.
@@ -41,9 +44,11 @@ func (f *Facts) surroundingsLine(key, value string) {
 		if to, err := netip.ParsePrefix(text); err == nil {
 			f.Routes = append(f.Routes, Address{Interface: after("dev"), Prefix: to})
 		}
-	case "neighbour": // "192.0.2.1 dev eth0 lladdr 02:00:00:00:00:01 REACHABLE"
+	case "neighbour": // "192.0.2.1 dev eth0 lladdr 02:00:00:00:00:01 used 9/7/7 probes 1 REACHABLE"
 		if a, err := netip.ParseAddr(fields[0]); err == nil {
-			f.Neighbours = append(f.Neighbours, Neighbour{Address: a, MAC: after("lladdr"), State: fields[len(fields)-1]})
+			var used, confirmed int
+			_, _ = fmt.Sscanf(after("used"), "%d/%d", &used, &confirmed) // without them, the entry counts as new
+			f.Neighbours = append(f.Neighbours, Neighbour{Address: a, MAC: after("lladdr"), State: fields[len(fields)-1], Age: time.Duration(confirmed) * time.Second})
 		}
 	case "advertised":
 		f.Advertised = append(f.Advertised, value)

@@ -11,11 +11,12 @@ import (
 	"github.com/ha-install/ha-install/inventory"
 	"github.com/ha-install/ha-install/provision/host"
 	"github.com/ha-install/ha-install/provision/hostfacts"
+	"github.com/ha-install/ha-install/provision/phase"
 )
 
-// The kernel waits 5 s before it verifies an old neighbour entry, and then asks for 3 s.
+// The kernel trusts a neighbour entry for up to 45 s, waits 5 s before it verifies it, and then asks for 3 s.
 const (
-	neighbourReads = 10
+	neighbourReads = 60
 	neighbourPoll  = time.Second
 )
 
@@ -43,32 +44,35 @@ func findSilentHolder(ctx context.Context, all []checkedHost, hosts map[string]h
 
 // holderOf is strangerAt for a balancer that has just dialled the address. It waits for the answer to settle.
 func holderOf(ctx context.Context, a netip.Addr, from inventory.Host, all []checkedHost, hosts map[string]host.Reader) (mac string, settled bool) {
+	var began time.Time // this preflight, by that host's clock
+	if i := slices.IndexFunc(all, func(s checkedHost) bool { return s.host.Name == from.Name }); i >= 0 {
+		began = all[i].facts.Now
+	}
 	for range neighbourReads {
 		facts, err := queryFacts(ctx, all[0].cluster, from, hosts[from.Name])
 		if err != nil {
 			return "", true // the next step on that host reports it
 		}
-		if mac, settled = strangerAt(a, facts.Neighbours, all); settled {
+		if mac, settled = strangerAt(a, facts.Neighbours, all, max(0, facts.Now.Sub(began))+time.Second); settled {
 			return mac, true
 		}
-		select {
-		case <-ctx.Done():
-		case <-time.After(neighbourPoll):
-		}
+		_, _ = try(ctx, hosts[from.Name], netip.AddrPortFrom(a, uint16(endpointPort(all[0].cluster))), neighbourPoll/10) // the kernel verifies only entries in use
+		phase.Await(ctx, from.Name+" to find out whether anybody still holds "+a.String())
+		phase.Pause(ctx, neighbourPoll)
 	}
 	return "", false
 }
 
 // strangerAt returns the MAC address of a machine outside the cluster that has answered for the
-// address. The answer is not settled while the kernel verifies an old entry.
-func strangerAt(a netip.Addr, table []hostfacts.Neighbour, all []checkedHost) (mac string, settled bool) {
+// address within maxAge. An older entry settles nothing: its machine may be a balancer that was just reset.
+func strangerAt(a netip.Addr, table []hostfacts.Neighbour, all []checkedHost, maxAge time.Duration) (mac string, settled bool) {
 	for _, n := range table {
 		own := slices.ContainsFunc(all, func(s checkedHost) bool { return slices.Contains(slices.Collect(maps.Values(s.facts.MACs)), n.MAC) })
 		switch {
 		case n.Address != a || own:
-		case n.State == "REACHABLE":
+		case n.State == "REACHABLE" && n.Age <= maxAge:
 			return n.MAC, true
-		case n.State == "DELAY" || n.State == "PROBE":
+		case n.State == "REACHABLE" || n.State == "DELAY" || n.State == "PROBE":
 			return "", false
 		}
 	}

@@ -2,6 +2,7 @@ package preflight
 
 import (
 	"context"
+	"net"
 	"strings"
 	"testing"
 
@@ -84,12 +85,18 @@ func (n *neighbours) Query(context.Context, ...string) ([]byte, error) {
 	return []byte("clock_begin=1\nclock_end=1\nneighbour=10.0.0.1 dev eth0 lladdr 02:01 REACHABLE\nneighbour=10.0.0.10 dev eth0 " + entry), nil
 }
 
+func (*neighbours) DialContext(context.Context, string, string) (net.Conn, error) {
+	return nil, context.DeadlineExceeded
+}
+
 func TestASilentVIPIsNotAlwaysFree(t *testing.T) {
 	for _, row := range []struct{ name, entries, journal, want string }{
 		{"nobody answers", "INCOMPLETE", "", ""},
 		{"a stranger answers", "lladdr 02:99 REACHABLE", "", "Endpoint error"},
 		{"an old entry is confirmed", "lladdr 02:99 DELAY|lladdr 02:99 REACHABLE", "", "Endpoint error"},
 		{"an old entry is refuted", "lladdr 02:99 PROBE|FAILED", "", ""},
+		{"a machine has just given it up", "lladdr 02:99 used 0/9/9probes 1 REACHABLE|FAILED", "", ""},
+		{"it answers again", "lladdr 02:99 used 0/9/9 probes 1 REACHABLE|lladdr 02:99 used 0/0/0 probes 1 REACHABLE", "", "Endpoint error"},
 		{"a balancer had it a moment ago", "lladdr 02:00:00:00:00:lb-2 REACHABLE", "", ""},
 		{"a running cluster stays repairable", "lladdr 02:99 REACHABLE", "lab", "Endpoint warning"},
 	} {
