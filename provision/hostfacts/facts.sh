@@ -7,15 +7,23 @@ LC_ALL=C
 export LC_ALL
 emit() { printf '%s=%s\n' "$1" "$2"; }
 lines() { while IFS= read -r line || [ -n "$line" ]; do emit "$1" "$line"; done; }
-# The shell reads byte by byte, and a sysctl file ends after the first.
 first() {
 	[ -r "$2" ] || return
 	line=
-	case $2 in
-	/proc/sys/*) line=$(head -n 1 "$2") ;;
-	*) IFS= read -r line <"$2" ;;
-	esac 2>/dev/null
+	IFS= read -r line 2>/dev/null <"$2"
 	emit "$1" "$line"
+}
+newline=${IFS#??}
+# said_by is lines for a command's output. It costs one process less than a pipe, and no slow reads.
+said_by() {
+	set -f
+	key=$1 usual=$IFS IFS=$newline
+	shift
+	# shellcheck disable=SC2046 # one argument for each line
+	set -- $(exec "$@" 2>/dev/null)
+	IFS=$usual
+	set +f
+	for line; do emit "$key" "$line"; done
 }
 have() { command -v "$1" >/dev/null 2>&1; }
 # nearest sets $at to $1, or to the nearest directory above it that exists.
@@ -34,9 +42,8 @@ emit clock_begin "$(date +%s.%N)"
 etcd=$1 name=$2 resolv=$3
 shift 3
 
-hostname=$(uname -n)
-read -r kernel release machine <<END
-$(uname -srm)
+read -r kernel hostname release machine <<END
+$(uname -snrm)
 END
 emit kernel "$kernel"
 emit machine "$machine"
@@ -69,7 +76,10 @@ done
 for key in net/ipv4/ip_forward net/netfilter/nf_conntrack_max net/ipv6/conf/all/forwarding net/ipv6/conf/default/disable_ipv6; do
 	file=/proc/sys/$key
 	[ -e "$file" ] || continue
-	first "sysctl_$key" "$file"
+	case $key in # the shell reads byte by byte, and such a file ends after the first
+	*_max) emit "sysctl_$key" "$(head -n 1 "$file" 2>/dev/null)" ;;
+	*) first "sysctl_$key" "$file" ;;
+	esac
 	[ -w "$file" ] && emit sysctl_writable "$key"
 done
 
@@ -106,21 +116,30 @@ fi
 done </proc/filesystems
 
 # path, then what df says of the nearest directory that exists.
-for path in / "$etcd" /var/lib/containerd /var/lib/kubelet /etc/kubernetes; do
-	nearest "$path"
-	said=$(df -k --output=size,avail,itotal,iavail,target "$at" 2>/dev/null)
-	emit disk "$path ${said##*'
-'}"
-done
+disks() {
+	for path in / "$etcd" /var/lib/containerd /var/lib/kubelet /etc/kubernetes; do
+		nearest "$path"
+		set -- "$@" "$at"
+	done
+	said=$(df -k --output=size,avail,itotal,iavail,target "$@" 2>/dev/null) || return
+	for path in / "$etcd" /var/lib/containerd /var/lib/kubelet /etc/kubernetes; do
+		said=${said#*"$newline"}
+		emit disk "$path ${said%%"$newline"*}"
+	done
+}
+disks
 
 if have ip; then
-	ip -o addr show 2>/dev/null | lines addr
-	ip -4 route show 2>/dev/null | lines routed
-	ip -6 route show 2>/dev/null | lines routed6
-	ip -s neigh show 2>/dev/null | lines neighbour
+	said_by addr ip -o addr show
+	said_by routed ip -4 route show
+	said_by routed6 ip -6 route show
+	said_by neighbour ip -s neigh show
 	# The interfaces that the kernel configures from router advertisements. systemd-networkd and
 	# NetworkManager read those themselves, and set accept_ra to 0.
-	learnt=$({ ip -6 route show proto ra && ip -6 -o addr show scope global dynamic; } 2>/dev/null)
+	learnt=
+	while read -r _ _ _ scope _; do # only a host with a global address has use for them
+		[ "$scope" = 00 ] && learnt=$(ip -6 route show proto ra && ip -6 -o addr show scope global dynamic) && break
+	done 2>/dev/null </proc/net/if_inet6
 	for file in /proc/sys/net/ipv6/conf/*/accept_ra; do
 		link=${file%/accept_ra}
 		link=${link##*/}
@@ -199,7 +218,7 @@ active fapolicyd && emit service fapolicyd
 [ -e /usr/lib/systemd/system/nm-cloud-setup.service ] &&
 	[ "$(systemctl is-enabled nm-cloud-setup.service 2>/dev/null)" = enabled ] && emit service nm-cloud-setup
 if have grep; then
-	grep -hs '^allow perm=any all : dir=' /etc/fapolicyd/compiled.rules | lines fapolicyd_rule
+	[ -d /etc/fapolicyd ] && grep -hs '^allow perm=any all : dir=' /etc/fapolicyd/compiled.rules | lines fapolicyd_rule
 	grep -qs manage_etc_hosts /etc/hosts && emit hosts_rewritten 1
 	[ -n "$name" ] && grep -v '^[[:space:]]*#' /etc/hosts 2>/dev/null | grep -qiwF -- "$name" &&
 		! grep -qsiwF -- "$name" /etc/cloud/templates/hosts.*.tmpl && emit name_in_hosts 1
@@ -210,19 +229,19 @@ if [ -S /run/docker.sock ] && active docker; then # asking would start it
 	timeout 3 docker ps -q 2>/dev/null | lines container_id
 fi
 if [ -r /var/lib/kubelet/config.yaml ]; then
-	sed -n 's/.*--node-ip=\([^" ]*\).*/\1/p' /var/lib/kubelet/kubeadm-flags.env 2>/dev/null | lines node_ip
+	said_by node_ip sed -n 's/.*--node-ip=\([^" ]*\).*/\1/p' /var/lib/kubelet/kubeadm-flags.env
 elif have iptables-save; then
 	iptables-save 2>/dev/null | sed -nE 's/^:(cali|CILIUM|WEAVE|ANTREA|OVN)[-_].*/\1/p' | sort -u | lines pod_rules
 fi
 
-masked() { [ "$(readlink "/etc/systemd/system/$1")" = /dev/null ]; }
+masked() { [ -L "/etc/systemd/system/$1" ] && [ "$(readlink "/etc/systemd/system/$1")" = /dev/null ]; }
 
 # systemd's gpt-auto-generator turns on a swap partition of the root's disk, unless fstab names any
 # swap, or the partition has the flag "no-auto" (bit 63).
 gpt_swap() {
+	[ -e /run/systemd/container ] || [ -e /etc/systemd/system-generators/systemd-gpt-auto-generator ] && return
 	grep -qsE '^[[:space:]]*[^#[:space:]]+[[:space:]]+[^[:space:]]+[[:space:]]+swap\>' /etc/fstab && return
 	grep -qsE '(^| )systemd\.(gpt_auto|swap)=(0|no|false|off)' /proc/cmdline && return
-	[ -e /run/systemd/container ] || [ -e /etc/systemd/system-generators/systemd-gpt-auto-generator ] && return
 	lsblk -nrsp -o TYPE,NAME "$(findmnt -nv -o SOURCE /)" | sed -n 's/^disk //p' | while read -r disk; do
 		lsblk -nrp -o NAME,PARTTYPE,PARTFLAGS "$disk"
 	done | while read -r part type flags; do
@@ -245,25 +264,24 @@ swap_at_boot() {
 		case $unit in */swap.target.*/*) masked swap.target && continue ;; esac
 		[ -L "$unit" ] && [ "$(systemctl is-enabled "${unit##*/}")" != masked ] && echo "${unit##*/}"
 	done
-	grep -qs '^ResourceDisk.EnableSwap=y' /etc/waagent.conf && echo /etc/waagent.conf
+	[ -e /etc/waagent.conf ] && grep -qs '^ResourceDisk.EnableSwap=y' /etc/waagent.conf && echo /etc/waagent.conf
 }
 
 # What happens at the next boot, or in some night.
 if have sed; then
 	swap_at_boot | lines swap_at_boot
-	for file in /etc/sysctl.d/*.conf /etc/sysctl.conf; do
-		[ -r "$file" ] && sed -nE 's/^[[:space:]]*([A-Za-z][^=[:space:]]*)[[:space:]]*=?[[:space:]]*(.*)/\1 \2/p' "$file" | while read -r key value; do
-			path=$key
-			case $key in */*) ;; *) while case $path in *.*) ;; *) false ;; esac do path=${path%%.*}/${path#*.}; done ;; esac
-			case $path in
-			net/ipv6/conf/all/forwarding | net/ipv6/conf/all/disable_ipv6 | net/ipv6/conf/default/disable_ipv6) emit ipv6_setting "$file $key $value" ;;
-			esac
-			case $path in
-			net/ipv4/ip_forward | net/ipv4/conf/all/forwarding) emit setting "$file $key $value" ;;
-			*[*?]* | net/bridge/* | net/netfilter/*) ;; # these appear with a module
-			*) [ -e "/proc/sys/$path" ] || emit unknown_setting "$file $key $value" ;;
-			esac
-		done
+	grep -Hs '^[[:space:]]*[A-Za-z]' /etc/sysctl.d/*.conf /etc/sysctl.conf |
+		sed -E 's/:[[:space:]]*([^=[:space:]]*)[[:space:]]*=?[[:space:]]*/ \1 /' | while read -r file key value; do
+		path=$key
+		case $key in */*) ;; *) while case $path in *.*) ;; *) false ;; esac do path=${path%%.*}/${path#*.}; done ;; esac
+		case $path in
+		net/ipv6/conf/all/forwarding | net/ipv6/conf/all/disable_ipv6 | net/ipv6/conf/default/disable_ipv6) emit ipv6_setting "$file $key $value" ;;
+		esac
+		case $path in
+		net/ipv4/ip_forward | net/ipv4/conf/all/forwarding) emit setting "$file $key $value" ;;
+		*[*?]* | net/bridge/* | net/netfilter/*) ;; # these appear with a module
+		*) [ -e "/proc/sys/$path" ] || emit unknown_setting "$file $key $value" ;;
+		esac
 	done
 fi 2>/dev/null
 if have unattended-upgrade; then
