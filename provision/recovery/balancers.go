@@ -14,6 +14,7 @@ import (
 	"github.com/ha-install/ha-install/provision/hostfiles"
 	"github.com/ha-install/ha-install/provision/node"
 	"github.com/ha-install/ha-install/provision/phase"
+	"github.com/ha-install/ha-install/provision/session"
 	"github.com/ha-install/ha-install/provision/state"
 	"github.com/ha-install/ha-install/provision/system"
 	"github.com/ha-install/ha-install/templates"
@@ -49,6 +50,21 @@ func (r backends) running(ctx context.Context, unit string, hosts ...inventory.H
 	return r.Where(ctx, r.Connected(hosts), func(ctx context.Context, _ inventory.Host, h host.Host) (bool, error) {
 		return system.UnitActive(ctx, h, unit)
 	})
+}
+
+// advertiseFormerVIP returns the running balancers that an interrupted change of the VIP has not reached. They
+// would ignore one with the inventory's VIP, and both would hold the addresses.
+func (r backends) advertiseFormerVIP(ctx context.Context) ([]string, error) {
+	if r.whole.Former() == nil {
+		return nil, nil
+	}
+	facts, err := session.Gather(ctx, r.Session, r.Connected(r.balancers()), func(ctx context.Context, _ inventory.Host, h host.Host) (node.HostFacts, error) {
+		return node.ReadHostFacts(ctx, h)
+	})
+	if err != nil {
+		return nil, err
+	}
+	return r.running(ctx, "keepalived", node.WithStaleRouterID(r.whole, facts, r.balancers())...)
 }
 
 // duringHandover returns only HAProxy's files, and none for a balancer that has retired. Which keepalived
@@ -119,7 +135,11 @@ func (r backends) reducedFiles(ctx context.Context, ih inventory.Host) (host.Hos
 	if err != nil {
 		return nil, nil, err
 	}
-	if len(retiring) > 0 || r.retires(ih) {
+	stale, err := r.advertiseFormerVIP(ctx)
+	if err != nil {
+		return nil, nil, err
+	}
+	if len(retiring)+len(stale) > 0 || r.retires(ih) {
 		files, err := r.duringHandover(ctx, ih, b)
 		return h, files, err
 	}

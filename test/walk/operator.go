@@ -11,6 +11,8 @@ import (
 	"testing"
 	"time"
 
+	"k8s.io/apimachinery/pkg/util/sets"
+
 	"github.com/ha-install/ha-install/inventory"
 	"github.com/ha-install/ha-install/provision/failure"
 	"github.com/ha-install/ha-install/provision/layout"
@@ -159,7 +161,7 @@ func (o *Operator) Run(line string, file *inventory.Cluster, kill Kill) error {
 		outcome = strings.Join(strings.Fields(err.Error()), " ")
 	}
 	o.note("%s  # %.200s", strings.Replace(line, "INVENTORY", o.nameOf(file), 1), outcome)
-	if o.changed = o.snapshot() != before; o.changed && errors.As(err, new(*failure.ConflictError)) {
+	if o.changed = differs(before, o.snapshot()); o.changed && errors.As(err, new(*failure.ConflictError)) {
 		o.wrong("it refused after it had changed the cluster: %v\n%.100q", err, added(before, o.snapshot()))
 	}
 	if now := o.restoreNote(); now.Token != note.Token {
@@ -229,8 +231,13 @@ func (o *Operator) snapshot() string {
 	}), "\n")
 }
 
+// differs does not count the end of a drain, which expires by itself.
+func differs(before, after string) bool {
+	return len(added(before, after)) > 0 || slices.ContainsFunc(added(after, before), func(line string) bool { return !strings.Contains(line, ": sends nobody to ") })
+}
+
 func added(before, after string) []string {
-	return slices.DeleteFunc(strings.Split(after, "\n"), func(line string) bool { return strings.Contains(before, line) })
+	return sets.List(sets.New(strings.Split(after, "\n")...).Delete(strings.Split(before, "\n")...))
 }
 
 // restoreNote returns the newest on any host.

@@ -129,6 +129,17 @@ func TestStatusNamesAWayOut(t *testing.T) {
 				t.Fatal(err)
 			}
 		}},
+		{"when a reset has missed a master that was joining", threeMasters, func(t *testing.T, o *Operator) {
+			o.killAfter("apply INVENTORY", o.AddMaster()+": join")
+			if err := o.Run("ha-install reset INVENTORY", o.Files[0], Kill{}); err != nil {
+				t.Fatal(err)
+			}
+		}},
+		{"when quorum is lost while the masters change their VIP", Layouts[4], func(_ *testing.T, o *Operator) {
+			o.Make(Move{What: "endpoint", Which: 1, Kill: 7})
+			o.Reinstall("cp-2")
+			o.Reinstall("cp-4")
+		}},
 		{"and an upgrade spares the last balancer", threeMasters, func(_ *testing.T, o *Operator) {
 			o.PowerOff("lb-1")
 			o.WayOut()

@@ -37,6 +37,9 @@ const RebootFile = layout.StateDir + "/owed/reboot.json"
 // AddingIPv6 is the annotation that kubeadm-config has from when it names both families until all pods have them.
 const AddingIPv6 = "ha-install.io/adding-ipv6"
 
+// joinDocuments are on a master whose etcd was started as a learner.
+const joinDocuments = kubehost.ConfigDir + "/column-start.yaml"
+
 const controllerManagerManifest = kubehost.ManifestDir + "/kube-controller-manager.yaml"
 
 // The files to read, by role. A master may also be a balancer.
@@ -62,7 +65,7 @@ type Host struct {
 	files    disk
 
 	upgrading, flannel, cilium bool
-	outOfService, held         bool
+	outOfService, held, joined bool
 }
 
 // disk holds the files that were read.
@@ -79,13 +82,14 @@ func (d disk) ReadFile(_ context.Context, path string) ([]byte, error) {
 // keep a repair from running.
 func ReadHost(ctx context.Context, h host.Reader, role inventory.Role) (Host, error) {
 	wanted := map[inventory.Role][]string{inventory.RoleControlPlane: masterFiles, inventory.RoleLoadBalancer: balancerFiles}[role]
-	seen, err := h.Stat(ctx, append([]string{layout.UpgradeMarkerFile, flannelFile, ciliumFile, OutOfServiceFile, HoldFile("kubelet"), kubehost.KubeletConfig, kubehost.KubeletConf}, wanted...)...)
+	seen, err := h.Stat(ctx, append([]string{layout.UpgradeMarkerFile, flannelFile, ciliumFile, OutOfServiceFile, HoldFile("kubelet"), kubehost.KubeletConfig, kubehost.KubeletConf, joinDocuments}, wanted...)...)
 	if err != nil {
 		return Host{}, err
 	}
 	there := func(path string) bool { _, is := seen[path]; return is }
 	is := Host{files: disk{}, upgrading: there(layout.UpgradeMarkerFile), flannel: there(flannelFile), cilium: there(ciliumFile)}
 	is.outOfService, is.held = there(OutOfServiceFile), there(HoldFile("kubelet"))
+	is.joined = there(joinDocuments)
 	is.NoNode = !there(kubehost.KubeletConfig) || !there(kubehost.KubeletConf)
 	var mu sync.Mutex
 	var reads errgroup.Group

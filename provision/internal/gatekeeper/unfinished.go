@@ -23,7 +23,25 @@ func (f *finder) reset() {
 			What: "a reset was interrupted on " + strings.Join(on, ", "), Why: "it was started " + f.Hosts[on[0]].Marker.TakenDown,
 			Run: command + ", which takes the rest of the cluster down",
 		})
+	} else if name := f.strandedJoiner(); name != "" {
+		f.add(Reset, command, failure.ConflictError{
+			What: name + " had begun to join a cluster whose other masters are gone", Why: "a reset with an older inventory has missed it, or they were reinstalled",
+			Run: command + ", which moves its data aside; then apply, or restore a backup",
+		})
 	}
+}
+
+// strandedJoiner returns a half-joined master, if all others are bare. apply would take it for an interrupted init.
+func (f *finder) strandedJoiner() (name string) {
+	for _, ih := range f.c.ControlPlanes() {
+		switch h, answers := f.Hosts[ih.Name]; {
+		case !answers, h.Marker.Established, !h.NoNode && !h.joined:
+			return ""
+		case h.joined && h.Marker.Cluster == f.c.Metadata.Name:
+			name = ih.Name
+		}
+	}
+	return name
 }
 
 var emulatesLine = regexp.MustCompile(regexp.QuoteMeta(state.EmulatesAnnotation) + `: (\S+)`)
