@@ -32,7 +32,7 @@ func TestCatalog(t *testing.T) {
 	eachRelease(t, func(t *testing.T, n *node) {
 		release := version.MustParseSemantic(n.release)
 		found := catalog{Patch: release.Patch(), Flags: map[string]map[string]string{}}
-		for _, p := range []program{apiServer, controllerManager, scheduler} {
+		for _, p := range []program{apiServer, controllerManager, scheduler, {name: kubeletProgram}} {
 			found.Flags[p.name] = kubernetesFlags(n.asker(t, p), hidden[p.name])
 		}
 		if !*long {

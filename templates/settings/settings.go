@@ -33,7 +33,8 @@ func Check(c *inventory.Cluster) (refused, warnings []inventory.Issue) {
 		k.component(scheduler, doc.Scheduler).check(commonFlags, servingFlags, electedFlags, volumeRules)
 		k.component(etcd, doc.Etcd.Local).check(commonFlags, etcdFlags, etcdListeners)
 	}
-	k.forAllNodes(k.kubelet)
+	k.forAllNodes(k.kubelet, k.consistentKubeletFields)
+	k.eachKubeletFlag(k.consistentKubeletFlag)
 	k.rawFields()
 	if c.Spec.Kubeadm.KubeProxyConfiguration["mode"] == "ipvs" {
 		k.warnAt("spec.kubeadm.kubeProxyConfiguration.mode", "kube-proxy's ipvs mode is deprecated since Kubernetes 1.35, and will be removed in 1.40", "write mode: nftables")
@@ -46,6 +47,10 @@ func Check(c *inventory.Cluster) (refused, warnings []inventory.Issue) {
 func CheckStrictly(c *inventory.Cluster) []inventory.Issue {
 	k := &checker{cluster: c}
 	k.rawFields()
+	if release, err := templates.Release(c); err == nil {
+		k.release, k.catalog = release, catalogOf(release)
+		k.eachKubeletFlag(k.knownKubeletFlag)
+	}
 	return k.strict
 }
 
