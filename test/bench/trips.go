@@ -1,12 +1,16 @@
 package main
 
 import (
+	"bytes"
+	"cmp"
 	"context"
 	"fmt"
 	"io"
 	"os"
+	"os/exec"
 	"path/filepath"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/ha-install/ha-install/provision/phase"
@@ -23,6 +27,7 @@ const idleRuns = 3
 // idleCost is what one program takes on a cluster that needs no change.
 type idleCost struct {
 	status, local, far time.Duration
+	commands           string // to a worker, and to the busiest master
 }
 
 // trips is how many round trips in a row explain the difference between the two distances.
@@ -38,7 +43,7 @@ func (b *bench) roundTrips(ctx context.Context, w io.Writer) error {
 		return err
 	}
 	now, err := b.idleCostOf(ctx, b.binary, "trips")
-	if err != nil {
+	if err = cmp.Or(err, b.handToTheRelease(ctx)); err != nil {
 		return err
 	}
 	then, err := b.idleCostOf(ctx, released, "trips-released")
@@ -47,9 +52,9 @@ func (b *bench) roundTrips(ctx context.Context, w io.Writer) error {
 	}
 	_, err = fmt.Fprintf(w, "\n| `apply`, nothing to do | %s | now |\n|---|---:|---:|\n"+
 		"| at 0 ms | %s | %s |\n| the same, as a ratio to `status` | %.1f | %.1f |\n"+
-		"| at %s | %s | %s |\n| round trips in a row | %.0f | %.0f |\n", releasedCommit,
+		"| at %s | %s | %s |\n| round trips in a row | %.0f | %.0f |\n| commands to a worker, and to a master | %s | %s |\n", releasedCommit,
 		seconds(then.local), seconds(now.local), then.local.Seconds()/then.status.Seconds(), now.local.Seconds()/now.status.Seconds(),
-		farTrip, seconds(then.far), seconds(now.far), then.trips(), now.trips())
+		farTrip, seconds(then.far), seconds(now.far), then.trips(), now.trips(), then.commands, now.commands)
 	return err
 }
 
@@ -93,6 +98,13 @@ func (b *bench) idleCostOf(ctx context.Context, binary, name string) (c idleCost
 		}
 		statuses, locals = append(statuses, float64(status.took)), append(locals, float64(local))
 	}
+	var debug bytes.Buffer
+	counting := exec.CommandContext(ctx, binary, "apply", "--debug", b.inventory())
+	counting.Stderr = &debug
+	if err := counting.Run(); err != nil {
+		return c, err
+	}
+	c.commands = fmt.Sprintf("%d, %d", mostCommands(debug.String(), named(b.lab, "worker")), mostCommands(debug.String(), b.result.masters))
 	_, status, _ := spread(statuses)
 	_, local, _ := spread(locals)
 	c.status, c.local = time.Duration(status), time.Duration(local)
@@ -107,4 +119,12 @@ func unchanged(r run, err error) (time.Duration, error) {
 		err = fmt.Errorf("apply on a finished cluster changed something in the phase %s", r.events[i].Phase)
 	}
 	return r.took, err
+}
+
+// mostCommands counts the lines of --debug for the busiest of the hosts.
+func mostCommands(debug string, hosts []string) (most int) {
+	for _, name := range hosts {
+		most = max(most, strings.Count(debug, "debug    "+name+" "))
+	}
+	return most
 }

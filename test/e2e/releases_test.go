@@ -192,7 +192,7 @@ func tenantsAsCharts(t *testing.T) []map[string]any {
 // chartsOfTheLastRelease has the last release install charts, which it only renders. They become Helm
 // releases, and nothing restarts.
 func chartsOfTheLastRelease(t *testing.T) {
-	released, err := theLab.Released(t.Context(), os.Stderr)
+	released, err := theLab.Released(t.Context(), "a6eb37d", os.Stderr)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -10,16 +10,16 @@ import (
 )
 
 // ReleasedCommit is the last release. The Makefile names it too.
-const ReleasedCommit = "a6eb37d"
+const ReleasedCommit = "5ae2ec2c"
 
-// Released returns the program of ReleasedCommit. The first call builds it from the git history
+// Released returns the program of a commit. The first call builds it from the git history
 // into the cache.
-func (l *Lab) Released(ctx context.Context, log io.Writer) (string, error) {
-	built := filepath.Join(l.Cache, "released", ReleasedCommit, "ha-install")
+func (l *Lab) Released(ctx context.Context, commit string, log io.Writer) (string, error) {
+	built := filepath.Join(l.Cache, "released", commit, "ha-install")
 	if _, err := os.Stat(built); err == nil {
 		return built, nil
 	}
-	_, _ = fmt.Fprintln(log, "building the program of", ReleasedCommit)
+	_, _ = fmt.Fprintln(log, "building the program of", commit)
 	tree, err := os.MkdirTemp("", "ha-install-released-")
 	if err != nil {
 		return "", err
@@ -27,14 +27,14 @@ func (l *Lab) Released(ctx context.Context, log io.Writer) (string, error) {
 	defer func() { _ = os.RemoveAll(tree) }()
 	archive := filepath.Join(tree, "source.tar")
 	for _, argv := range [][]string{
-		{"git", "-C", l.Root, "archive", "--output", archive, ReleasedCommit},
+		{"git", "-C", l.Root, "archive", "--output", archive, commit},
 		{"tar", "-xf", archive},
 		{"go", "build", "-trimpath", "-ldflags=-s", "-o", built + ".part", "./cmd/ha-install"},
 	} {
 		cmd := exec.CommandContext(ctx, argv[0], argv[1:]...)
 		cmd.Dir, cmd.Env = tree, append(os.Environ(), "CGO_ENABLED=0")
 		if out, err := cmd.CombinedOutput(); err != nil {
-			return "", fmt.Errorf("building %s: %s: %w: %s", ReleasedCommit, argv[0], err, out)
+			return "", fmt.Errorf("building %s: %s: %w: %s", commit, argv[0], err, out)
 		}
 	}
 	return built, os.Rename(built+".part", built)
