@@ -138,7 +138,7 @@ e2e: build browser lab-up tenants ## The quick suite on real hosts, and the repo
 	@./test/suite.sh -timeout 70m ./test/e2e ./test/lab ./test/fault ./test/browser ./provision/boot ./templates/settings
 
 # See test/e2e/suites_test.go. Each suite starts from any state of the lab, and may take an hour.
-SUITES := core network restarts sequences walks keys years failures recovery members installs hosts adopt layouts routed routed-tenants routed-dual-stack routed-ipv6 endpoint dual-stack ipv6-only add-ipv6 cilium to-cilium upgrades versions upgrade-faults upgrade-kills lived-in causes tenants application shapes maintenance addresses manual far far-verbs transfers machines kernel arm64 conformance settings
+SUITES := core network restarts sequences walks keys years failures recovery members installs hosts adopt layouts routed routed-tenants routed-dual-stack routed-ipv6 endpoint dual-stack ipv6-only add-ipv6 cilium to-cilium upgrades versions upgrade-faults upgrade-kills lived-in causes declaration tenants application shapes maintenance addresses manual far far-verbs transfers machines kernel arm64 conformance settings
 SOFTWARE_members := -distribution bookworm -distribution noble -distribution trixie
 SOFTWARE_maintenance := $(SOFTWARE_members)
 SOFTWARE_addresses := -cilium

@@ -20,7 +20,7 @@ import (
 )
 
 // asks notes the questions of a run that finds nothing to do. It leaves out ctr, which hangs on a stopped
-// containerd. The quick suite counts the commands that remain.
+// containerd. The suite "declaration" counts the commands that remain.
 func asks(ctx context.Context, k *node.Kit, ih inventory.Host, q *look.Questions) {
 	d, err := k.Declared(ctx, ih)
 	if err != nil {

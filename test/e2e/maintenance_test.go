@@ -166,28 +166,28 @@ func (all tenants) with(t *testing.T, more ...string) string {
 	return all.inventory(t, lab.DefaultVersion)
 }
 
-// workerMoves replaces a worker whose pods fit only on its successor. The lab's cp-4 plays that worker.
+// workerMoves replaces a worker whose pods fit only on its successor. The lab's spare masters play both.
 func workerMoves(t *testing.T, all tenants, l *ledger) {
-	borrowSpares(t, "cp-4", "w-3")
+	borrowSpares(t, "cp-4", "cp-5")
 	all.edit = func(d document) {
 		for _, item := range d.spec()["hosts"].([]any) {
-			if h := item.(map[string]any); h["name"] == "cp-4" || h["name"] == "w-3" {
+			if h := item.(map[string]any); h["name"] == "cp-4" || h["name"] == "cp-5" {
 				h["role"], h["labels"] = "worker", map[string]string{"example.com/pool": "web"}
 			}
 		}
 	}
-	if r := ha(t, "replace", "--confirm", "w-1", "--with", "w-3", all.with(t, "w-3"), "w-1"); r.code == 0 || !strings.Contains(r.stderr, "no other node can mount its claim") {
+	if r := ha(t, "replace", "--confirm", "w-1", "--with", "cp-5", all.with(t, "cp-5"), "w-1"); r.code == 0 || !strings.Contains(r.stderr, "no other node can mount its claim") {
 		t.Errorf("a local volume has not stopped the run:\n%s", r.tail())
 	}
 	ha(t, "apply", all.with(t, "cp-4")).want(t, 0)
 	web, ps := webApp(t, "pooled", "nodeSelector: {example.com/pool: web}, "), startProbes(t, kubeconfigOf(t, all.with(t)), asTheyAre)
-	killedThenRun(t, killPoint{phase: "join", host: "w-3"}, "replace", "--confirm", "cp-4", "--with", "w-3", all.with(t, "cp-4", "w-3"), "cp-4")
-	wantText(t, "the pods' nodes", web(), "w-3 w-3 w-3")
+	killedThenRun(t, killPoint{phase: "join", host: "cp-5"}, "replace", "--confirm", "cp-4", "--with", "cp-5", all.with(t, "cp-4", "cp-5"), "cp-4")
+	wantText(t, "the pods' nodes", web(), "cp-5 cp-5 cp-5")
 	ps.unnoticed(t, "a worker moves")
 	l.check(t, "a worker moves")
-	wantNothingToApply(t, all.with(t, "w-3"), "after the move")
+	wantNothingToApply(t, all.with(t, "cp-5"), "after the move")
 	kubectl(t, "-n", "pooled", "delete", "deployment/web", "poddisruptionbudget/web", "--cascade=foreground")
-	ha(t, "remove", "--confirm", "w-3", all.with(t, "w-3"), "w-3").want(t, 0)
+	ha(t, "remove", "--confirm", "cp-5", all.with(t, "cp-5"), "cp-5").want(t, 0)
 }
 
 // mastersMove leaves the cluster on the spare masters, and removes those at the end.

@@ -60,6 +60,13 @@ func suites() map[string][]part {
 			{"local balancers", renumberedWithLocalBalancers},
 			{"Cilium", renumberedWithCilium},
 		},
+		"declaration": {
+			fresh,
+			{"few commands", fewCommands},
+			{"edited by hand", editedByHand},
+			{"locked out", lockedOut.play},
+			{"every item", everyDeclaredItem}, // last: it leaves timers
+		},
 		"causes": {fresh, {"causes", causes}},
 		"manual": {
 			{"a calm install", calmInstall},

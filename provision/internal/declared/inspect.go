@@ -196,6 +196,8 @@ func (o observed) remedyForProgram(h Host, name string) string {
 		return "install it there again"
 	case !slices.Contains(packaged, name) || slices.Contains(o.packages, name):
 		return byApply
+	case h.Release.Format == distribution.Deb: // the host may reach no repository
+		return byRoot + "dpkg --remove --force-depends " + name + "; then " + byApply
 	}
-	return "reinstall its package there"
+	return byRoot + "dnf reinstall '*/sbin/" + name + "'"
 }
