@@ -7,10 +7,12 @@ import (
 	"sync"
 
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/ha-install/ha-install/inventory"
 	"github.com/ha-install/ha-install/provision/internal/diagnose"
 	"github.com/ha-install/ha-install/provision/internal/netplugin"
+	"github.com/ha-install/ha-install/provision/internal/podstate"
 	"github.com/ha-install/ha-install/provision/kube"
 	"github.com/ha-install/ha-install/provision/podnetwork"
 )
@@ -29,7 +31,7 @@ func checkPlugin(ctx context.Context, c *inventory.Cluster, client *kube.Client)
 	plugin := netplugin.Of(c)
 	t := plugin.Traits()
 	if t.Release == "" {
-		return checkFamilies(ctx, c, client)
+		return cmp.Or(checkFamilies(ctx, c, client), checkFlannel(ctx, c, client))
 	}
 	var unready, unread error
 	var asked sync.WaitGroup
@@ -59,4 +61,31 @@ func checkFamilies(ctx context.Context, c *inventory.Cluster, client *kube.Clien
 		return nil
 	}
 	return new(Cause{Kind: "pod-network", Text: "the inventory has IPv6 networks, but not all nodes have them yet"}.fixedBy(podnetwork.MigrateCommand))
+}
+
+// checkFlannel asks its pods, because lookups pass through the routes that a dead one has left.
+func checkFlannel(ctx context.Context, c *inventory.Cluster, client *kube.Client) *Cause {
+	if c.Spec.Network.CNI.Plugin != inventory.CNIFlannel {
+		return nil
+	}
+	agent := netplugin.Of(c).Traits().Agent
+	cause := func(text string) Cause { return Cause{Kind: "pod-network", Component: agent.Name, Text: text} }
+	pods, err := client.CoreV1().Pods(agent.Namespace).List(ctx, metav1.ListOptions{})
+	if err != nil {
+		return new(cause("flannel was not checked: "+statusText(err)).shownBy("ha-install status --timeout 30s INVENTORY", "A slow link or a busy host needs more time."))
+	}
+	for _, p := range pods.Items {
+		if v := podstate.Of(&p); v.Obstacle != podstate.None && p.DeletionTimestamp == nil {
+			return new(cause(p.Spec.NodeName+": flannel does not run, so it learns of no new node, and starts no pod after a boot: "+diagnose.Printable(v.Trouble())).
+				shownBy("kubectl -n "+agent.Namespace+" logs "+p.Name, "If its DaemonSet or its ConfigMap was edited, undo that."))
+		}
+	}
+	if len(pods.Items) > 0 {
+		return nil
+	}
+	_, err = client.Daemons(ctx, agent.Namespace, agent.Name)
+	if running, _ := podnetwork.ReadRunning(ctx, client); apierrors.IsNotFound(err) && !running.Cilium { // the gatekeeper reports another pod network
+		return new(cause("the DaemonSet of flannel is missing").fixedBy(applyCommand))
+	}
+	return nil
 }

@@ -167,6 +167,14 @@ var lockedOut = causedFault{
 	undo: runsOn("cp-1", "kubectl --kubeconfig /etc/kubernetes/super-admin.conf create clusterrolebinding kubeadm:cluster-admins --clusterrole cluster-admin --group kubeadm:cluster-admins"),
 }
 
+const restartFlannel = "; $k -n kube-flannel delete pods --all --wait=false"
+
+var flannelCrashes = causedFault{
+	name: "flannel crashes", kind: "pod-network", says: "flannel does not run", manual: true,
+	make: runsKubectl(`$k -n kube-flannel patch daemonset kube-flannel --type json -p '[{"op":"add","path":"/spec/template/spec/containers/0/args/-","value":"--no-such-flag"}]'` + restartFlannel),
+	undo: runsKubectl("$k -n kube-flannel rollout undo daemonset/kube-flannel" + restartFlannel),
+}
+
 // wantFewCommands counts the lines of --debug of an apply that had nothing to do.
 func wantFewCommands(t *testing.T, r result) {
 	t.Helper()

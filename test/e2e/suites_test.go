@@ -65,6 +65,7 @@ func suites() map[string][]part {
 			{"few commands", fewCommands},
 			{"edited by hand", editedByHand},
 			{"locked out", lockedOut.play},
+			{"flannel crashes", flannelCrashes.play},
 			{"every item", everyDeclaredItem}, // last: it leaves timers
 		},
 		"causes": {fresh, {"causes", causes}},
