@@ -55,7 +55,7 @@ for arg; do
 		;;
 	esac
 done
-df -k --output=size,avail,file $disks | while read -r total free path; do
+[ -z "$disks" ] || df -k --output=size,avail,file $disks | while read -r total free path; do
 	[ "$path" = File ] || echo "disk=$total $free $path"
 done
 [ -z "$certs" ] || awk 'FNR == 1 { on = 0; print "cert=" FILENAME }
@@ -108,8 +108,10 @@ var expiryFiles = []string{
 
 // probeHost runs HostProbeScript with the certificates of the host's role. probeNode knows more disks.
 func probeHost(ctx context.Context, h host.Reader, role inventory.Role) (hostProbe, error) {
-	argv := []string{"sh", "-c", HostProbeScript, "ha-install-glance", "disk=/"}
+	argv := []string{"sh", "-c", HostProbeScript, "ha-install-glance"}
 	switch role {
+	case inventory.RoleLoadBalancer:
+		argv = append(argv, "disk=/")
 	case inventory.RoleControlPlane:
 		argv = append(argv, "etcd="+layout.EtcdManifest)
 		for _, file := range expiryFiles {

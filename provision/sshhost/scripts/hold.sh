@@ -1,3 +1,4 @@
+# shellcheck shell=bash
 # Holds the host for one operation, for as long as its operator is heard: $1 the
 # directory of the lock, $2 that of the journals, $3 the seconds of silence
 # after which it lets go, $4 those that it waits for the commands of an earlier
@@ -10,10 +11,10 @@
 #                    which stands for those before it, too; when HOW is "sync"
 #                    they are on the disk then, as many as came together at once
 umask 022
-mkdir -p -- "${1%/*}" || exit 1
+[ -d "${1%/*}" ] || mkdir -p -- "${1%/*}" || exit 1
 umask 077
 dir=$1 journals=$2 silence=$3 patience=$4 fence=$5
-mkdir -p -- "$dir" "$journals" || exit 1
+[ -d "$dir" ] && [ -d "$journals" ] || mkdir -p -- "$dir" "$journals" || exit 1
 exec 9>>"$dir/lock" || exit 1
 
 # who reads the holder that is on record; it fails unless that one is alive.
@@ -45,7 +46,8 @@ take() {
 	now=''
 	if [ -e "$dir/epoch" ]; then read -r now <"$dir/epoch"; fi
 	echo "held ${now:-0}"
-	ls -1 "$journals" | head -n -"$keep" | while read -r old; do rm -f -- "$journals/$old"; done
+	set -- "$journals"/*
+	[ $# -le "$keep" ] || rm -f -- "${@:1:$#-keep}"
 }
 keep=50
 
