@@ -16,7 +16,9 @@ import (
 	"github.com/ha-install/ha-install/provision/internal/declared"
 	"github.com/ha-install/ha-install/provision/internal/gatekeeper"
 	"github.com/ha-install/ha-install/provision/internal/handedit"
+	"github.com/ha-install/ha-install/provision/phase"
 	"github.com/ha-install/ha-install/provision/session"
+	"github.com/ha-install/ha-install/templates/timing"
 )
 
 // The scripts that compare a host with its declaration.
@@ -88,9 +90,13 @@ func unloadedCertificates(ctx context.Context, ih inventory.Host, h host.Reader)
 	return processes, err
 }
 
+const inspectTimeout = 15 * time.Second
+
 // RequireBootable refuses to reboot hosts that lack something which their next boot needs.
 func RequireBootable(ctx context.Context, s *session.Session, hosts []inventory.Host) error {
 	found, err := session.Gather(ctx, s, hosts, func(ctx context.Context, ih inventory.Host, h host.Host) ([]declared.Gap, error) {
+		ctx, cancel := timing.WithTimeout(ctx, s.ScaleTimeout(inspectTimeout), timing.SurveyTrips)
+		defer cancel()
 		return declared.Inspect(ctx, h, s.Cluster, ih)
 	})
 	var reasons []string
@@ -101,8 +107,11 @@ func RequireBootable(ctx context.Context, s *session.Session, hosts []inventory.
 			}
 		}
 	}
+	if err != nil && ctx.Err() == nil { // a reboot may be the cure, as for a containerd that hangs
+		phase.Tell(ctx, "warning: did not check all that the next boot needs: "+err.Error())
+	}
 	if len(reasons) == 0 {
-		return err
+		return ctx.Err()
 	}
 	return &failure.ConflictError{What: "hosts would not work after a reboot", Why: strings.Join(reasons, "\n     "), Run: "these commands, then the same command again"}
 }

@@ -4,11 +4,14 @@ import (
 	"cmp"
 	"path"
 	"regexp"
+	"slices"
 	"strings"
 	"testing"
 
+	"github.com/ha-install/ha-install/inventory"
 	"github.com/ha-install/ha-install/provision/kubehost"
 	"github.com/ha-install/ha-install/provision/status"
+	"github.com/ha-install/ha-install/templates"
 	"github.com/ha-install/ha-install/test/sim"
 )
 
@@ -84,6 +87,15 @@ func TestDeclaredFilesBesideThoseOfOthers(t *testing.T) {
 			o.refuses("reboot INVENTORY w-1", o.Current(), "99-cis.conf turns net.ipv4.ip_forward off")
 			o.World.Host("w-1").Put("/etc/sysctl.d/99-zz.conf", 0o644, "net.ipv4.ip_forward=1\n")
 			o.must("reboot INVENTORY w-1")
+		}},
+		{"a kubelet loses its own configuration", threeMasters, func(_ *testing.T, o *Operator) {
+			o.Edit(func(c *inventory.Cluster) {
+				c.Spec.Hosts[slices.Index(inventory.HostNames(c.Spec.Hosts), "w-1")].KubeletConfiguration = map[string]any{"maxPods": 50}
+			})
+			o.must("reboot INVENTORY w-1", "upgrade INVENTORY")
+			o.World.Host("w-1").Forget(templates.KubeletDropInRoot)
+			o.refuses("reboot INVENTORY w-1", o.Current(), templates.KubeletDropInRoot, "run ha-install upgrade INVENTORY")
+			o.must("upgrade INVENTORY", "reboot INVENTORY w-1")
 		}},
 		{"an edit is named, and stops no reboot", threeMasters, func(_ *testing.T, o *Operator) {
 			o.World.Host("w-1").Put("/etc/crictl.yaml", 0o644, "debug: true\n")

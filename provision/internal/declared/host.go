@@ -146,8 +146,8 @@ var images = []string{
 // KubeletFlagsFile is where kubeadm keeps the kubelet's flags.
 const KubeletFlagsFile = "/var/lib/kubelet/kubeadm-flags.env"
 
-// joinedFiles returns the files that a node has got when it joined, each with the command for its root that
-// writes it again; "" if apply does. record has the documents that kubeadm was last given on a master.
+// joinedFiles returns the files that a node has got when it joined, each with the remedy that
+// writes it again. record has the documents that kubeadm was last given on a master.
 func (h Host) joinedFiles(record string) map[string]string {
 	if h.Role == inventory.RoleWorker {
 		var flags []string
@@ -155,19 +155,19 @@ func (h Host) joinedFiles(record string) map[string]string {
 			flags = append(flags, "--"+arg.Name+"="+arg.Value)
 		}
 		return map[string]string{
-			kubehost.KubeletConf:   "",
-			kubehost.KubeletConfig: "touch " + kubehost.KubeletConfig + " && kubeadm upgrade node phase kubelet-config",
-			KubeletFlagsFile:       host.Quote([]string{"echo", `KUBELET_KUBEADM_ARGS="` + strings.Join(flags, " ") + `"`}) + " >" + KubeletFlagsFile,
+			kubehost.KubeletConf:   byApply,
+			kubehost.KubeletConfig: byRoot + "touch " + kubehost.KubeletConfig + " && kubeadm upgrade node phase kubelet-config",
+			KubeletFlagsFile:       byRoot + host.Quote([]string{"echo", `KUBELET_KUBEADM_ARGS="` + strings.Join(flags, " ") + `"`}) + " >" + KubeletFlagsFile,
 		}
 	}
 	run := func(phase string) string { return "kubeadm init phase " + phase + " --config " + record }
 	files := map[string]string{
-		kubehost.KubeletConf:   run("kubeconfig kubelet") + " && " + run("kubelet-finalize all"),
-		kubehost.KubeletConfig: run("kubelet-start"),
-		KubeletFlagsFile:       run("kubelet-start"),
+		kubehost.KubeletConf:   byRoot + run("kubeconfig kubelet") + " && " + run("kubelet-finalize all"),
+		kubehost.KubeletConfig: byRoot + run("kubelet-start"),
+		KubeletFlagsFile:       byRoot + run("kubelet-start"),
 	}
 	if !h.Cluster.IsAdopted() {
-		files[templates.EncryptionConfigPath] = ""
+		files[templates.EncryptionConfigPath] = byApply
 	}
 	return files
 }

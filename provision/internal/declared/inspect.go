@@ -76,7 +76,7 @@ func identify(ctx context.Context, r host.Reader, h Host) (_ Host, found Found, 
 	h.Release, h.Adopted = distribution.Identify(read(osRelease)), seen[layout.AdoptedFile].Sum != ""
 	found = Found{links: LinksIn(seen), record: Record(seen)}
 	if h.Role != inventory.RoleLoadBalancer {
-		found.pause = pauseImage.Find(read(templates.ContainerdConfigPath))
+		found.pause, found.flags = pauseImage.Find(read(templates.ContainerdConfigPath)), read(KubeletFlagsFile)
 	}
 	if h.Cluster.Balances(h.Host) {
 		found.link, _ = system.InterfaceOf(ctx, r, h.IP().String()) // another check reports a changed address
@@ -155,10 +155,7 @@ const (
 
 // judge returns a gap without a text if the host has the item.
 func (o observed) judge(h Host, item Item) Gap {
-	g := Gap{Item: item, Remedy: byApply}
-	if item.onHost != "" {
-		g.Remedy = byRoot + item.onHost
-	}
+	g := Gap{Item: item, Remedy: cmp.Or(item.remedy, byApply)}
 	missing := map[Kind][]string{ProgramKind: o.programs, PackageKind: o.packages, ImageKind: o.images}
 	switch file := o.files[item.Name]; {
 	case item.Kind == FileKind && file.Size == 0, slices.Contains(missing[item.Kind], item.Name):
@@ -176,7 +173,7 @@ func (o observed) judge(h Host, item Item) Gap {
 		g.Text = item.Name + " is disabled, and would not start at the next boot"
 	case item.Kind == SwitchKind && o.offAtBoot[item.Name] != "":
 		g.Text = o.offAtBoot[item.Name] + " turns " + item.Name + " off at the next boot, and pods need it"
-		g.Remedy = byRoot + host.Quote([]string{"sed", "-i", "--follow-symlinks", "/^[^#]*" + item.Name[4:8] + ".*forward.*= *0/s/^/#/", o.offAtBoot[item.Name]})
+		g.Remedy = byRoot + host.Quote([]string{"sed", "-i", "--follow-symlinks", "/^[^#]*" + strings.Split(item.Name, ".")[1] + ".*forward.*= *0/s/^/#/", o.offAtBoot[item.Name]})
 	case item.Kind == SwitchKind && slices.Contains(o.off, item.Name):
 		g.Text, g.Vital = item.Name+" is off, and pods need it", false // a boot turns it on
 	}

@@ -1,8 +1,10 @@
 package declared
 
 import (
+	"bytes"
 	"cmp"
 	"maps"
+	"path"
 	"regexp"
 	"slices"
 	"strings"
@@ -36,7 +38,7 @@ type Item struct {
 	Vital bool
 
 	unit   string // it counts while this unit runs: other checks report a host that is down or not set up
-	onHost string // the command for root that brings it back; "" if apply does
+	remedy string // see Gap; "" if apply brings it back
 }
 
 // Found is what Items must be told of the host itself. The zero value will do for a list of names.
@@ -44,6 +46,7 @@ type Found struct {
 	links  Links
 	link   string // the interface of its internal address
 	pause  []byte // the sandbox image, which the bundle decides
+	flags  []byte // the kubelet's
 	record string // see joinedFiles
 }
 
@@ -107,7 +110,12 @@ func (h Host) nodeItems(found Found) ([]Item, error) {
 	all := append(h.Node(hostfiles.FromTemplates(files), true).items(unit, opaque...), named(ProgramKind, unit, h.nodePrograms()...)...)
 	joined := h.joinedFiles(found.record)
 	for _, name := range slices.Sorted(maps.Keys(joined)) {
-		all = append(all, Item{Kind: FileKind, Name: name, Vital: !h.Adopted || name != KubeletFlagsFile, unit: unit, onHost: joined[name]})
+		all = append(all, Item{Kind: FileKind, Name: name, Vital: !h.Adopted || name != KubeletFlagsFile, unit: unit, remedy: joined[name]})
+	}
+	for _, f := range templates.KubeletDropIn(h.Host) {
+		if found.flags == nil || bytes.Contains(found.flags, []byte(path.Dir(f.Path))) { // else it awaits an upgrade
+			all = append(all, Item{Kind: FileKind, Name: f.Path, Vital: true, unit: unit, remedy: "run ha-install upgrade INVENTORY"})
+		}
 	}
 	if h.getsSoftware() {
 		all = append(all, named(ImageKind, "containerd", images...)...)
