@@ -46,9 +46,11 @@ func WorkflowWith(o Options) session.Workflow {
 		if err != nil {
 			return session.Job{}, err
 		}
+		first := &opening{Kit: k}
 		return session.Job{
 			Asks:         func(ctx context.Context, ih inventory.Host, q *look.Questions) { asks(ctx, k, ih, q) },
-			Begin:        func(ctx context.Context) error { return begin(ctx, k) },
+			WarmUp:       first.warmUp,
+			Begin:        first.begin,
 			Safe:         func() bool { return len(bareMasters(k)) > 0 },
 			KeepsMasters: func() bool { return len(bareMasters(k)) == 0 },
 			Stages:       func() []phase.Stage { return ownStages(k, o) },

@@ -36,34 +36,50 @@ import (
 // firstSampleLimit keeps a broken cluster from delaying preflight, which may say why it is broken.
 const firstSampleLimit = 500 * time.Millisecond
 
-// begin surveys the hosts and their Nodes, and samples etcd. Its leader must be stable for a second, which then
+// opening surveys the hosts and their Nodes, and samples etcd. Its leader must be stable for a second, which then
 // passes during preflight.
-func begin(ctx context.Context, k *node.Kit) error {
-	var sampling, connecting sync.WaitGroup
-	early, enough := context.WithCancel(ctx)
-	defer enough()
-	sample := func() {
-		ctx, cancel := timing.WithTimeout(early, firstSampleLimit, timing.ReadTrips)
-		defer cancel()
-		k.Etcd.Probe(ctx, etcd.Options{ReadOnly: true})
+type opening struct {
+	*node.Kit
+	sampling, connecting sync.WaitGroup
+	enough               context.CancelFunc // nil unless it has warmed up
+}
+
+// warmUp is for a slow link, where handshakes take longer than the survey that says whether they are needed.
+func (o *opening) warmUp(ctx context.Context) {
+	if !timing.LinkOf(ctx).Far() {
+		return
 	}
-	far := timing.LinkOf(ctx).Far()
-	if far { // handshakes take longer than the survey that says whether they are needed
-		sampling.Go(sample)
-		connecting.Go(func() { connectClients(early, k) })
-		defer forgetJoiners(k)
+	ctx, o.enough = context.WithCancel(ctx)
+	o.sampling.Go(func() { o.sample(ctx) })
+	o.connecting.Go(func() { connectClients(ctx, o.Kit) })
+	o.Defer(o.stop) // the gatekeeper may refuse
+}
+
+func (o *opening) stop() {
+	o.enough()
+	o.sampling.Wait()
+	o.connecting.Wait()
+}
+
+func (o *opening) sample(ctx context.Context) {
+	ctx, cancel := timing.WithTimeout(ctx, firstSampleLimit, timing.ReadTrips)
+	defer cancel()
+	o.Etcd.Probe(ctx, etcd.Options{ReadOnly: true})
+}
+
+func (o *opening) begin(ctx context.Context) error {
+	if o.enough != nil {
+		defer forgetJoiners(o.Kit)
+		defer o.stop()
 	}
-	err := k.FindStartingPoint(ctx)
-	if err == nil && k.Established {
-		if !far {
-			sampling.Go(sample)
+	err := o.FindStartingPoint(ctx)
+	if err == nil && o.Established {
+		if o.enough == nil {
+			o.sampling.Go(func() { o.sample(ctx) })
 		}
-		surveyNodes(ctx, k)
-		sampling.Wait()
+		surveyNodes(ctx, o.Kit)
+		o.sampling.Wait()
 	}
-	enough()
-	sampling.Wait()
-	connecting.Wait()
 	return err
 }
 

@@ -39,6 +39,8 @@ type Job struct {
 	Without []inventory.Host
 	// Asks notes what the job will ask a host, so that one command can answer it all. See look.Take.
 	Asks func(context.Context, inventory.Host, *look.Questions)
+	// WarmUp may start connections for Begin in the background, while the gatekeeper reads.
+	WarmUp func(context.Context)
 	// Begin reads the cluster and decides what to do. A run holds the lock by then.
 	Begin func(context.Context) error
 	// Safe reports, after Begin, whether the job may go on where the gatekeeper's table limits its verb.
@@ -187,6 +189,9 @@ func (w Workflow) planWith(ctx context.Context, s *Session, planner phase.Planne
 
 // decide returns the job's steps if the gatekeeper admits it.
 func (w Workflow) decide(ctx context.Context, s *Session, j Job, tell func(string)) ([]phase.Stage, error) {
+	if j.WarmUp != nil {
+		j.WarmUp(ctx)
+	}
 	warnings, err := w.admit(ctx, s, j)
 	if err != nil {
 		return nil, err
