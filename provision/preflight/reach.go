@@ -118,8 +118,8 @@ func dialAll(ctx context.Context, hosts map[string]host.Reader, dials []dial, ti
 			slots[d.from] <- struct{}{}
 			defer func() { <-slots[d.from] }()
 			done[i].answer, done[i].err = try(ctx, hosts[d.from], d.address, timeout)
-			if done[i].answer == silent && d.to != "" { // a lossy link gets a second chance
-				done[i].answer, done[i].err = try(ctx, hosts[d.from], d.address, timeout)
+			if done[i].answer == silent && d.to != "" { // a lossy link gets a second chance, and so do many hosts that share their processors
+				done[i].answer, done[i].err = try(ctx, hosts[d.from], d.address, timing.ForHosts(timeout, len(hosts)))
 			}
 			return nil
 		})

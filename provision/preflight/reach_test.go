@@ -3,6 +3,7 @@ package preflight
 import (
 	"context"
 	"fmt"
+	"net"
 	"net/netip"
 	"strings"
 	"syscall"
@@ -64,6 +65,28 @@ func TestTimedOutDialIsRetried(t *testing.T) {
 	}
 	if p := problems(decideReach(c, got)); p != "" {
 		t.Error(p)
+	}
+}
+
+// busyHost takes five seconds for each dial.
+type busyHost struct{ host.Reader }
+
+func (busyHost) DialContext(ctx context.Context, _, _ string) (net.Conn, error) {
+	if deadline, _ := ctx.Deadline(); time.Until(deadline) < 5*time.Second {
+		return nil, context.DeadlineExceeded
+	}
+	return nil, syscall.ECONNREFUSED
+}
+
+func TestABusyFleetIsNoFirewall(t *testing.T) {
+	for size, want := range map[int]dialResult{6: silent, 200: refused} {
+		hosts := map[string]host.Reader{}
+		for i := range size {
+			hosts[fmt.Sprint("w-", i)] = busyHost{}
+		}
+		if got := dialAll(t.Context(), hosts, []dial{{from: "w-1", to: "cp-1"}}, dialTimeout); got[0].answer != want {
+			t.Errorf("%d hosts: %+v", size, got)
+		}
 	}
 }
 
