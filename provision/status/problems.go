@@ -50,9 +50,7 @@ func (st *Status) Evaluate() {
 				m.Host, kubehost.EtcdDir, m.Host)
 		}
 	}
-	for _, a := range st.Quorum.Alarms {
-		c.problem("etcd: %s alarm of member %s%s", a.Kind, a.Member, quorum.AlarmRemedy(a.Kind))
-	}
+	c.alarms()
 	c.clocks()
 	if st.LinkRoundTrip > 0 {
 		c.warnings = append(c.warnings, fmt.Sprintf("the link from this machine is slow: a round trip takes %s; this is no fault of the cluster", st.LinkRoundTrip.Duration()))
@@ -86,6 +84,12 @@ func (st *Status) Evaluate() {
 	st.Operations = c.operations()
 	if st.State = st.Quorum.State; st.State == quorum.Pass && len(st.Problems) > 0 {
 		st.State = quorum.Degraded
+	}
+}
+
+func (c *evaluation) alarms() {
+	for _, a := range c.st.Quorum.Alarms {
+		c.problem("etcd: %s alarm of member %s%s", a.Kind, a.Member, quorum.AlarmRemedy(a.Kind))
 	}
 }
 
