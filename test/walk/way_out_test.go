@@ -134,6 +134,7 @@ func TestStatusNamesAWayOut(t *testing.T) {
 			if err := o.Run("ha-install reset INVENTORY", o.Files[0], Kill{}); err != nil {
 				t.Fatal(err)
 			}
+			o.says("status", o.warnings(), "cp-4 had begun to join", "ha-install reset INVENTORY")
 		}},
 		{"when quorum is lost while the masters change their VIP", Layouts[4], func(_ *testing.T, o *Operator) {
 			o.Make(Move{What: "endpoint", Which: 1, Kill: 7})

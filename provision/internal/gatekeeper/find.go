@@ -87,6 +87,8 @@ func Find(c *inventory.Cluster, r Reading, without ...inventory.Host) Found {
 		f.shutdown()
 		f.addresses()
 		f.compare()
+	} else if f.Note == nil {
+		f.missedByReset()
 	}
 	slices.SortStableFunc(f.Findings, func(a, b Finding) int { return cmp.Compare(a.State, b.State) })
 	return f.Found

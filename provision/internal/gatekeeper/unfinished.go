@@ -23,7 +23,13 @@ func (f *finder) reset() {
 			What: "a reset was interrupted on " + strings.Join(on, ", "), Why: "it was started " + f.Hosts[on[0]].Marker.TakenDown,
 			Run: command + ", which takes the rest of the cluster down",
 		})
-	} else if name := f.strandedJoiner(); name != "" {
+	}
+}
+
+// missedByReset is for a cluster without an established master.
+func (f *finder) missedByReset() {
+	const command = "ha-install reset INVENTORY"
+	if name := f.strandedJoiner(); name != "" {
 		f.add(Reset, command, failure.ConflictError{
 			What: name + " had begun to join a cluster whose other masters are gone", Why: "a reset with an older inventory has missed it, or they were reinstalled",
 			Run: command + ", which moves its data aside; then apply, or restore a backup",
