@@ -54,7 +54,6 @@ func shutDownAndStarted(t *testing.T, all tenants, l *ledger) {
 	late := time.AfterFunc(10*time.Minute, func() { _ = theLab.PowerOn(t.Context(), "w-2") }) // start fails without it
 	defer late.Stop()
 	ps.await(t, 10, 4*time.Minute) // power alone brings the control plane back
-	ps.readBack(t, "shutdown and start")
 	awaitAdvice(t, path, "ha-install start")
 	killedThenRun(t, killPoint{phase: "prove", host: "w-1"}, "start", "--timeout", "12m", path)
 	wantBothInstances(t, "when start ends")
@@ -62,6 +61,7 @@ func shutDownAndStarted(t *testing.T, all tenants, l *ledger) {
 		t.Errorf("the pods have crowded onto %s", nodes)
 	}
 	l.checkAfterOutage(t, "shutdown and start")
+	ps.readBack(t, "shutdown and start")
 	for _, pod := range []string{"ledger-1", "ledger-2"} {
 		log := kubectl(t, "-n", ledgerNamespace, "logs", pod, "-c", "postgres")
 		if !strings.Contains(log, "database system was shut down") || strings.Contains(log, "database system was interrupted") {

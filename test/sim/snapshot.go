@@ -5,6 +5,7 @@ import (
 	"maps"
 	"slices"
 	"strings"
+	"time"
 )
 
 // Snapshot is the state of every host as lines of text, one for each file,
@@ -68,4 +69,17 @@ func (h *Host) stale(unit string) string {
 		return "runs an old configuration"
 	}
 	return ""
+}
+
+// Expiries returns when each drain ends by itself, by its line in a Snapshot.
+func (w *World) Expiries() map[string]time.Time {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	ends := map[string]time.Time{}
+	for name, h := range w.hosts {
+		for server, at := range h.enables {
+			ends[name+": sends nobody to "+server] = at
+		}
+	}
+	return ends
 }

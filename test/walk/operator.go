@@ -145,7 +145,7 @@ func (o *Operator) Run(line string, file *inventory.Cluster, kill Kill) error {
 		return err
 	}
 	w := o.World
-	before, recent, note := o.snapshot(), w.MostRecent(), o.restoreNote()
+	before, expiries, recent, note := o.snapshot(), w.Expiries(), w.MostRecent(), o.restoreNote()
 	w.ExpectPlugin(file.Spec.Network.CNI.Plugin)
 	w.MayLeave, w.MayLoseQuorum = c.hosts, c.stopsEtcd()
 	w.MayLoseEndpoint = c.verb == "reboot" && len(file.Balancers()) == 1 // its plan says so
@@ -161,7 +161,7 @@ func (o *Operator) Run(line string, file *inventory.Cluster, kill Kill) error {
 		outcome = strings.Join(strings.Fields(err.Error()), " ")
 	}
 	o.note("%s  # %.200s", strings.Replace(line, "INVENTORY", o.nameOf(file), 1), outcome)
-	if o.changed = differs(before, o.snapshot()); o.changed && errors.As(err, new(*failure.ConflictError)) {
+	if o.changed = differs(before, o.snapshot(), expiries); o.changed && errors.As(err, new(*failure.ConflictError)) {
 		o.wrong("it refused after it had changed the cluster: %v\n%.100q", err, added(before, o.snapshot()))
 	}
 	if now := o.restoreNote(); now.Token != note.Token {
@@ -231,9 +231,12 @@ func (o *Operator) snapshot() string {
 	}), "\n")
 }
 
-// differs does not count the end of a drain, which expires by itself.
-func differs(before, after string) bool {
-	return len(added(before, after)) > 0 || slices.ContainsFunc(added(after, before), func(line string) bool { return !strings.Contains(line, ": sends nobody to ") })
+// differs does not count a drain that has expired meanwhile.
+func differs(before, after string, expiries map[string]time.Time) bool {
+	return len(added(before, after)) > 0 || slices.ContainsFunc(added(after, before), func(line string) bool {
+		at, expires := expiries[line]
+		return !expires || at.After(time.Now())
+	})
 }
 
 func added(before, after string) []string {

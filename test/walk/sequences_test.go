@@ -266,6 +266,25 @@ func (o *Operator) wantRecordsInBackup() {
 	}
 }
 
+func TestNoDaemonIsLeftDisabled(t *testing.T) {
+	t.Parallel()
+	takeAll(t, []sequence{{"every one on every host", threeMasters, func(t *testing.T, o *Operator) {
+		var disabled, warnings []string
+		for _, ih := range o.Current().Spec.Hosts {
+			for name, unit := range o.World.Host(ih.Name).Units {
+				if daemon, _ := strings.CutSuffix(name, ".service"); unit.Enabled && unit.Active && daemon != "systemd-modules-load" && daemon != name {
+					unit.Enabled, disabled, warnings = false, append(disabled, ih.Name+": "+daemon+" is disabled"), append(warnings, ih.Name+": "+daemon+" is disabled")
+				}
+			}
+		}
+		o.says("status", strings.Join(o.Status(o.Current()).Warnings, "\n"), warnings...)
+		o.refuses("reboot INVENTORY", o.Current(), disabled...)
+		if o.must("apply INVENTORY"); len(warnings) != 12 || strings.Contains(strings.Join(o.Status(o.Current()).Warnings, "\n"), "is disabled") {
+			t.Errorf("apply has not enabled all of %q", warnings)
+		}
+	}}})
+}
+
 func TestARenewalByHandIsNoticed(t *testing.T) {
 	t.Parallel()
 	takeAll(t, []sequence{{"until the controllers have restarted", threeMasters, func(t *testing.T, o *Operator) {
