@@ -25,6 +25,8 @@ var (
 	stepEndScript string
 	//go:embed scripts/step-follow.sh
 	stepFollowScript string
+	//go:embed scripts/step-running.sh
+	stepRunningScript string
 )
 
 const (
@@ -88,7 +90,7 @@ func (f *follower) start(ctx context.Context) (string, error) {
 	if err != nil {
 		return "", fmt.Errorf("%s: step %s: %w", h.cfg.Name, f.step.ID, err)
 	}
-	argv := script(bootScript+stepStartScript, "step-start", f.dir, f.unit, stepEndScript)
+	argv := script(bootScript+stepRunningScript+stepStartScript, "step-start", f.dir, f.unit, stepEndScript)
 	var out []byte
 	err = h.idempotent(ctx, func(l *link) (err error) {
 		out, err = h.exec(ctx, l, execution{argv: argv, stdin: strings.NewReader(run), fenced: fencedWork})
@@ -141,7 +143,7 @@ func (f *follower) follow(ctx context.Context) error {
 		return err
 	}
 	f.reached = true
-	argv := script(bootScript+stepFollowScript, "step-follow", f.dir, f.unit, strconv.Itoa(f.output.Len()+1))
+	argv := script(bootScript+stepRunningScript+stepFollowScript, "step-follow", f.dir, f.unit, strconv.Itoa(f.output.Len()+1))
 	var end bytes.Buffer
 	_, err = h.exec(ctx, l, execution{argv: argv, stdout: f, stderr: &end})
 	if err != nil {

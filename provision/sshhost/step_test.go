@@ -142,6 +142,24 @@ func TestStepThatLeftNoResult(t *testing.T) {
 	}
 }
 
+func TestStepOutlastsASystemdThatDoesNotAnswer(t *testing.T) {
+	shims := sshd.Shims(t)
+	h, _ := dial(t, sshd.Options{Shims: shims}, "root")
+	// Once the step is started, the first two questions fail. It ends only after them.
+	const busy = `#!/bin/sh
+if [ -d "${0%/*}/units/$6" ] && { mkdir "$0.1" || mkdir "$0.2"; }; then exit 1; fi
+exec "$0.idle" "$@"
+`
+	systemctl := shims + "/systemctl"
+	if err := errors.Join(os.Rename(systemctl, systemctl+".idle"), os.WriteFile(systemctl, []byte(busy), 0o755)); err != nil {
+		t.Fatal(err)
+	}
+	res, err := h.Step(testContext(t), host.Step{ID: "busy", Argv: []string{"sh", "-c", `until [ -e "$0.2" ]; do sleep 0.1; done; sleep 0.5; echo joined`, systemctl}})
+	if err != nil || string(res.Output) != "joined\n" {
+		t.Errorf("%+v, %v", res, err)
+	}
+}
+
 func TestStepReturnsPromptly(t *testing.T) {
 	h, _ := dial(t, sshd.Options{}, "root")
 	began := time.Now()

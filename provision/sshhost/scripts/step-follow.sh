@@ -1,3 +1,4 @@
+# shellcheck shell=sh
 # Follows a step to its end: $1 its directory, $2 its unit, $3 the byte of its
 # output to begin with (from 1). The output goes to standard output; what is
 # known at the end to standard error, in a line "ha-install-step BEGAN / RESULT",
@@ -5,18 +6,9 @@
 dir=$1
 unit=$2
 
-show() { systemctl show -p "$1" --value -- "$unit"; }
-
-running() {
-	case $(show ActiveState) in
-	active | activating | deactivating | reloading) return 0 ;;
-	esac
-	return 1
-}
-
 pid=0
-while [ ! -e "$dir/result" ] && running; do
-	pid=$(show MainPID)
+while [ ! -e "$dir/result" ] && running "$unit"; do
+	pid=$(systemctl show -p MainPID --value -- "$unit")
 	[ "${pid:-0}" = 0 ] || break
 	sleep 0.1
 done
@@ -26,7 +18,7 @@ else
 	tail -c "+$3" -- "$dir/output" || exit 1
 fi
 while [ ! -e "$dir/result" ]; do
-	if ! running && [ ! -e "$dir/result" ]; then
+	if ! running "$unit" && [ ! -e "$dir/result" ]; then
 		echo "ha-install-step $(cat "$dir/began" 2>/dev/null) / lost $(boot)" >&2
 		exit 0
 	fi

@@ -1,3 +1,4 @@
+# shellcheck shell=sh
 # Starts a step once: $1 its directory, $2 its unit, $3 the script that keeps
 # its result; the script to run comes on standard input.
 # Prints "new", "running" or "ended", or "lost BOOT-ID-BEFORE BOOT-ID-NOW".
@@ -6,17 +7,10 @@ dir=$1
 unit=$2
 run=$(cat; echo .) || exit 1
 
-running() {
-	case $(systemctl show -p ActiveState --value -- "$unit") in
-	active | activating | deactivating | reloading) return 0 ;;
-	esac
-	return 1
-}
-
 answer() {
 	if [ -e "$dir/result" ]; then
 		echo ended
-	elif running; then
+	elif running "$unit"; then
 		echo running
 	elif [ -e "$dir/result" ]; then # it ended while we looked
 		echo ended
