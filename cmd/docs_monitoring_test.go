@@ -23,7 +23,7 @@ func TestTheManualListsEveryMetric(t *testing.T) {
 		slices.Sort(all)
 		return all
 	}
-	written := names(`# TYPE (\w+)`, readPage(t, "metrics/testdata/healthy.prom")+readPage(t, metricsScript))
+	written := names(`# TYPE (\w+)`, readPage(t, "metrics/testdata/healthy.prom"))
 	listed := names("(?m)^\\| `(ha_install_\\w+)` ", readPage(t, "docs/monitoring.md"))
 	if len(written) == 0 || !slices.Equal(written, listed) {
 		t.Errorf("written: %v\nin docs/monitoring.md: %v", written, listed)
@@ -54,28 +54,27 @@ func TestTheManualListsEveryAlert(t *testing.T) {
 	}
 }
 
-// TestTheMetricsScriptKeepsTheFileAfterAnError gives the script stand-ins for ha-install and jq.
+// TestTheMetricsScriptKeepsTheFileAfterAnError gives the script a stand-in for ha-install.
 func TestTheMetricsScriptKeepsTheFileAfterAnError(t *testing.T) {
 	script, err := filepath.Abs(metricsScript)
 	if err != nil {
 		t.Fatal(err)
 	}
 	for _, row := range []struct {
-		prometheus, json, jq int // exit codes
-		want                 int
-		content              string
+		status, want int // exit codes
+		content      string
 	}{
-		{0, 0, 0, 0, "prometheus json"},
-		{10, 11, 0, 0, "prometheus json"},
-		{12, 13, 0, 0, "prometheus json"},
-		{3, 0, 0, 3, "old"},
-		{0, 1, 0, 1, "old"},
-		{0, 0, 127, 127, "old"},
+		{0, 0, "prometheus"},
+		{10, 0, "prometheus"},
+		{11, 0, "prometheus"},
+		{12, 0, "prometheus"},
+		{13, 0, "prometheus"},
+		{3, 3, "old"},
+		{1, 1, "old"},
 	} {
 		dir := t.TempDir()
 		for name, content := range map[string]string{
-			"ha-install": fmt.Sprintf("#!/bin/sh\necho \"$3\"\n[ \"$3\" = json ] && exit %d\nexit %d\n", row.json, row.prometheus),
-			"jq":         fmt.Sprintf("#!/bin/sh\ncat\nexit %d\n", row.jq),
+			"ha-install": fmt.Sprintf("#!/bin/sh\necho \"$3\"\nexit %d\n", row.status),
 			"prod.prom":  "old",
 		} {
 			if err := os.WriteFile(filepath.Join(dir, name), []byte(content), 0o755); err != nil {
@@ -88,15 +87,6 @@ func TestTheMetricsScriptKeepsTheFileAfterAnError(t *testing.T) {
 		got := strings.Join(strings.Fields(readPage(t, filepath.Join(dir, "prod.prom"))), " ")
 		if got != row.content || job.ProcessState.ExitCode() != row.want {
 			t.Errorf("%+v: the file has %q, and the script ended with %v", row, got, err)
-		}
-	}
-}
-
-func TestTheMetricsScriptReadsFieldsThatExist(t *testing.T) {
-	surface := strings.ReplaceAll(readPage(t, "testdata/surface.txt"), "?", "")
-	for _, field := range []string{"error", "timer", "result", "sent.copies[].error"} {
-		if !strings.Contains(surface, "\n  .hosts[].schedule."+field+" string\n") {
-			t.Errorf("%s reads .hosts[].schedule.%s, which status does not print", metricsScript, field)
 		}
 	}
 }

@@ -33,6 +33,7 @@ var help = map[string]string{
 	"certificate_expiry_timestamp_seconds": "When a certificate expires.",
 	"certificate_renewal_ok":               "Whether a master renews its certificates as the inventory asks.",
 	"dns_ok":                               "Whether a node resolves names, and reaches the other nodes' pods.",
+	"backup_failed":                        "Whether the timer, the last backup or a copy has failed on a master.",
 	"backup_interval_seconds":              "Interval of scheduled backups.",
 	"backup_timestamp_seconds":             "When the newest scheduled backup began; 0 without one.",
 }
@@ -117,6 +118,9 @@ func (g gauges) hosts(hosts []status.HostStatus) {
 		}
 		if c := h.KubeletServing; c != nil {
 			g.set("certificate_expiry_timestamp_seconds", float64(c.NotAfter.Unix()), "host", h.Name, "file", c.File)
+		}
+		if h.Schedule != nil {
+			g.set("backup_failed", truth(h.Schedule.Failed()), "host", h.Name)
 		}
 		if r := h.Renewal; r != nil {
 			g.set("certificate_renewal_ok", truth(r.Trouble == ""), "host", h.Name)

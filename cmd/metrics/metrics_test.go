@@ -30,6 +30,7 @@ func healthy() status.Status {
 		Quorum: quorum.Verdict{Numbers: quorum.Numbers{Voters: 3, CanLose: 1}, Members: []quorum.Member{{ID: 1, Name: "cp-1", Healthy: true, DBSize: 10, DBQuota: 100}}},
 		Hosts: []status.HostStatus{{
 			Name: "cp-1", Role: "control-plane", SSH: status.OK, Balances: true, HoldsVIP: true,
+			Schedule:     &status.ScheduleStatus{Timer: "active", Result: "success"},
 			Certificates: []status.Expiry{{File: "/etc/kubernetes/pki/apiserver.crt", NotAfter: now.AddDate(0, 0, 31)}},
 			Renewal:      &status.Renewal{}, KubeletServing: &status.Expiry{File: "/var/lib/kubelet/pki/kubelet.crt", NotAfter: now.AddDate(0, 0, 31)},
 		}},
@@ -91,7 +92,7 @@ func TestAlerts(t *testing.T) {
 		"CertificateExpires": func(s *status.Status) { s.Hosts[0].Certificates[0].NotAfter = now.AddDate(0, 0, 29) },
 		"RenewalFails":       func(s *status.Status) { s.Hosts[0].Renewal.Trouble = "no leader" },
 		"BackupOverdue":      func(s *status.Status) { s.Backups.Newest.Time = now.Add(-3 * time.Hour) },
-		"BackupFails":        func(*status.Status) {},
+		"BackupFails":        func(s *status.Status) { s.Hosts[0].Schedule.Err = "no space left on device" },
 		"BackupsAreOff":      func(s *status.Status) { s.Backups = nil },
 		"DNSFails":           func(s *status.Status) { s.DNS.Nodes[0].Peers = []clusterdns.Peer{{Name: "w-1", Err: "timeout"}} },
 	}
@@ -101,11 +102,12 @@ func TestAlerts(t *testing.T) {
 		if st := healthy(); fault != nil {
 			fault(&st)
 			for _, m := range regexp.MustCompile(`(?m)^(ha_.*) (\S+)$`).FindAllStringSubmatch(text(t, st), -1) {
-				series = append(series, map[string]any{"series": m[1], "values": m[2] + "+0x20"})
+				values := m[2] + "+0x20"
+				if strings.Contains(m[1], "backup_failed") { // it is 0 while a master tries again
+					values = m[2] + "+0x8 0 " + m[2] + "+0x10"
+				}
+				series = append(series, map[string]any{"series": m[1], "values": values})
 			}
-		}
-		if alert == "BackupFails" { // write-metrics.sh adds this gauge
-			series = append(series, map[string]any{"series": `ha_install_backup_failed{cluster="prod",host="cp-1"}`, "values": "1+0x8 0 1+0x10"})
 		}
 		if alert != "" {
 			firing = append(firing, map[string]any{"labels": fmt.Sprintf(`{alertname="HaInstall%s"}`, alert), "value": 1})
@@ -136,6 +138,25 @@ func TestTheDashboardAsksForGaugesThatExist(t *testing.T) {
 	for _, m := range regexp.MustCompile(prefix+`(\w+)`).FindAllSubmatch(data, -1) {
 		if help[string(m[1])] == "" {
 			t.Errorf("no gauge %s", m[0])
+		}
+	}
+}
+
+func TestEachFailureOfABackupSetsItsGauge(t *testing.T) {
+	for reported, want := range map[string]string{
+		`{"timer": "inactive"}`:                                  "1",
+		`{"result": "oom-kill"}`:                                 "1",
+		`{"error": "no leader"}`:                                 "1",
+		`{"sent": {"copies": [{}, {"error": "access denied"}]}}`: "1",
+		`{"sent": {"copies": [{}]}}`:                             "0",
+		`{"result": ""}`:                                         "0",
+	} {
+		st := healthy()
+		if err := json.Unmarshal([]byte(reported), st.Hosts[0].Schedule); err != nil {
+			t.Fatal(err)
+		}
+		if !strings.Contains(text(t, st), `backup_failed{cluster="prod",host="cp-1"} `+want) {
+			t.Errorf("after %s, the gauge is not %s", reported, want)
 		}
 	}
 }

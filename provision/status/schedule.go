@@ -126,6 +126,17 @@ func (c *evaluation) warnFailedCopies(name string, s *ScheduleStatus) {
 	}
 }
 
+// Failed reports whether the master's timer, its last backup, or a copy of that has failed.
+func (s *ScheduleStatus) Failed() bool {
+	failed := s.Timer != "active" || s.Err != "" || s.Result != "" && s.Result != "success"
+	if s.Sent != nil {
+		for _, at := range s.Sent.Copies {
+			failed = failed || at.Err != ""
+		}
+	}
+	return failed
+}
+
 // warnSchedule warns if a master's timer is inactive or overdue, or its last run failed.
 func (c *evaluation) warnSchedule(name string, s *ScheduleStatus) {
 	silent := overdueTicks*s.config.Tick() + overdueMargin
