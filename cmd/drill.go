@@ -87,7 +87,6 @@ type drillFlags struct {
 	limits    drill.Thresholds
 	urls      urlFlags
 	verbose   bool
-	debug     bool
 }
 
 // The range of --rate. Below it, clients would not finish their first writes in time.
@@ -129,7 +128,7 @@ func (f *drillFlags) add(c *cobra.Command) {
 	flags.IntVar(&f.limits.FailedWrites, "max-failed-writes", f.limits.FailedWrites, "the most failed writes per client; -1 for no limit")
 	f.urls.add(c)
 	flags.BoolVarP(&f.verbose, "verbose", "v", false, "show more detail")
-	flags.BoolVar(&f.debug, "debug", false, "log every remote command to standard error, with duration and byte counts but no data")
+	flags.Bool("debug", false, "log every remote command to standard error, with duration and byte counts but no data")
 }
 
 func (f *drillFlags) run(c *cobra.Command, args []string) error {
@@ -209,9 +208,6 @@ func (f *drillFlags) withZones(c *cobra.Command, cluster *inventory.Cluster, sce
 
 // runScenarios runs the drill. With JSON the progress goes to standard error.
 func (f *drillFlags) runScenarios(c *cobra.Command, cluster *inventory.Cluster, base string, args []string, o drill.Options) (drill.Report, error) {
-	if f.debug {
-		progress.DebugTo(c, c.ErrOrStderr())
-	}
 	out := c.OutOrStdout()
 	if f.output == "json" {
 		out = c.ErrOrStderr()

@@ -17,6 +17,7 @@ import (
 	"github.com/ha-install/ha-install/cmd/cli"
 	"github.com/ha-install/ha-install/cmd/exitcode"
 	"github.com/ha-install/ha-install/cmd/format"
+	"github.com/ha-install/ha-install/cmd/progress"
 	"github.com/ha-install/ha-install/inventory"
 	"github.com/ha-install/ha-install/provision/host"
 	"github.com/ha-install/ha-install/provision/phase"
@@ -96,11 +97,15 @@ before and after every change.`,
 	root.SetFlagErrorFunc(func(c *cobra.Command, err error) error {
 		return &exitcode.UsageError{Err: fmt.Errorf("%s: %w; see %q", c.CommandPath(), err, c.CommandPath()+" --help")}
 	})
+	root.PersistentFlags().Bool("debug", false, "log every remote command to standard error, with duration and byte counts but no data")
 	askSudoPassword := cli.SudoPasswordFlag(root)
 	// Check flag groups before cobra does, so that a conflict is a usage error.
 	root.PersistentPreRunE = func(c *cobra.Command, _ []string) error {
 		if err := c.ValidateFlagGroups(); err != nil {
 			return &exitcode.UsageError{Err: fmt.Errorf("%s: %w; see %q", c.CommandPath(), err, c.CommandPath()+" --help")}
+		}
+		if debug, _ := c.Flags().GetBool("debug"); debug { // a verb may have its own flag of that name
+			progress.DebugTo(c, c.ErrOrStderr())
 		}
 		return askSudoPassword(c)
 	}
