@@ -17,6 +17,7 @@ import (
 	"github.com/ha-install/ha-install/inventory"
 	"github.com/ha-install/ha-install/provision/failure"
 	"github.com/ha-install/ha-install/provision/internal/keyring"
+	"github.com/ha-install/ha-install/provision/internal/kubeletflags"
 	"github.com/ha-install/ha-install/provision/layout"
 	"github.com/ha-install/ha-install/provision/phase"
 	"github.com/ha-install/ha-install/provision/rotate"
@@ -297,6 +298,9 @@ func TestTheOldKeyStaysWhileATokenNeedsIt(t *testing.T) {
 		v.wantRefused(t, w, finishKey, "INVENTORY: default/cart")
 		delete(w.Host("w-1").Files, cartToken)
 		v.wantRefused(t, w, finishKey, "cannot read their tokens: default/cart")
+		w.Host("w-1").Put(kubeletflags.File, 0o644, `KUBELET_KUBEADM_ARGS="--root-dir=/data/kubelet"`)
+		w.Host("w-1").Put(strings.Replace(cartToken, "/var/lib", "/data", 1), 0o600, sim.Token(old))
+		v.wantRefused(t, w, finishKey, "INVENTORY: default/cart")
 		v.must(t, w, rotate.KeyOptions{Finish: true, IgnoreOldTokens: true})
 		mustRun(t, w, finish)
 		if _, accepts := v.keys(h); len(accepts) != 1 || accepts[0] == old {

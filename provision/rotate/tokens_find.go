@@ -15,6 +15,7 @@ import (
 
 	"github.com/ha-install/ha-install/inventory"
 	"github.com/ha-install/ha-install/provision/host"
+	"github.com/ha-install/ha-install/provision/internal/kubeletflags"
 	"github.com/ha-install/ha-install/provision/kube"
 	"github.com/ha-install/ha-install/provision/phase"
 	"github.com/ha-install/ha-install/provision/session"
@@ -41,8 +42,8 @@ func signerOf(token string) string {
 
 // tokenFile is a token that a kubelet keeps for a pod.
 type tokenFile struct {
-	pod, path string
-	running   bool // so the file must exist
+	pod, path string // the path is below the kubelet's directory
+	running   bool   // so the file must exist
 }
 
 func tokenFiles(pod corev1.Pod) (files []tokenFile) {
@@ -56,7 +57,7 @@ func tokenFiles(pod corev1.Pod) (files []tokenFile) {
 		for _, source := range v.Projected.Sources {
 			if token := source.ServiceAccountToken; token != nil {
 				// The link beside ..data may belong to the pod's user, and then fs.protected_symlinks keeps even root out.
-				at := path.Join("/var/lib/kubelet/pods", string(pod.UID), "volumes/kubernetes.io~projected", v.Name, "..data", token.Path)
+				at := path.Join("pods", string(pod.UID), "volumes/kubernetes.io~projected", v.Name, "..data", token.Path)
 				files = append(files, tokenFile{pod.Namespace + "/" + pod.Name, at, pod.Status.Phase == corev1.PodRunning})
 			}
 		}
@@ -67,7 +68,7 @@ func tokenFiles(pod corev1.Pod) (files []tokenFile) {
 // podTokens names the pods whose tokens are not known to be of the new key.
 type podTokens struct {
 	old    map[string][]string // by node
-	unseen []string            // on a Node that the inventory lacks, or with a kubelet that has another directory
+	unseen []string            // on a Node that the inventory lacks, or in a directory that kubeadm's flags do not name
 }
 
 func (t podTokens) oldPods() []string {
@@ -108,9 +109,13 @@ func (r *keyRotation) readPodTokens(ctx context.Context) (podTokens, error) {
 	}
 	nodes := slices.DeleteFunc(r.Cluster.Nodes(), func(ih inventory.Host) bool { return len(files[ih.Name]) == 0 })
 	headers, err := session.Gather(ctx, r.Session, nodes, func(ctx context.Context, ih inventory.Host, h host.Host) (string, error) {
+		root, err := kubeletflags.RootDir(ctx, h, ih)
+		if err != nil {
+			return "", err
+		}
 		argv := []string{"awk", TokenHeaders}
 		for _, f := range files[ih.Name] {
-			argv = append(argv, f.path)
+			argv = append(argv, path.Join(root, f.path))
 		}
 		out, err := h.Query(ctx, argv...)
 		return string(out), err

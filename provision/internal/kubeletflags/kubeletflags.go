@@ -125,6 +125,12 @@ func Read(ctx context.Context, h host.Reader, ih inventory.Host) (State, error) 
 	return s, nil
 }
 
+// RootDir returns the directory in which a node's kubelet keeps its pods' volumes.
+func RootDir(ctx context.Context, h host.Reader, ih inventory.Host) (string, error) {
+	text, err := readIfThere(ctx, h, File)
+	return append(parse(ih, string(text)).have.values("root-dir"), "/var/lib/kubelet")[0], err
+}
+
 // records are the documents that kubeadm was given for a node.
 var records = map[inventory.Role][]string{
 	inventory.RoleControlPlane: {layout.SettingsFile, kubehost.InitConfig},
