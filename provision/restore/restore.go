@@ -78,7 +78,7 @@ func (r *InPlace) Stages() []phase.Stage {
 		phase.One(afterAPIStart(controlplane.StoreClusterStateExisting(r.Session))),
 		phase.One(afterAPIStart(node.DeleteLeftoverTokens(r.Session))),
 		phase.One(afterAPIStart(r.dns.Begin(r.Session))), // the backup may be older than the DaemonSet
-		phase.One(r.tryControllers()),
+		phase.One(r.thenEndBypass(r.tryControllers())),
 		phase.One(r.verifyRestored()),
 		phase.InParallel(masters, r.Finish),
 		phase.One(r.report()),

@@ -221,6 +221,18 @@ func (r *newHostsRestore) endBypassStages() []phase.Stage {
 	})}
 }
 
+// thenEndBypass is for a backup that was taken before a restore to new hosts had finished, and so has our condition.
+func (r *InPlace) thenEndBypass(p phase.Phase) phase.Phase {
+	first, end := p.Do, r.WithAPI(func(ctx context.Context, client *kube.Client) error { return setBypass(ctx, client, false, nil) })
+	p.Do = func(ctx context.Context) error {
+		if err := first(ctx); err != nil {
+			return err
+		}
+		return end(ctx)
+	}
+	return p
+}
+
 func webhooksAnswer(client *kube.Client) phase.Check {
 	return phase.Check{Name: "the webhooks' pods", Run: func(ctx context.Context) error {
 		dead, err := admission.DeadWebhooks(ctx, client)

@@ -2,10 +2,12 @@ package walk
 
 import (
 	"bytes"
+	"fmt"
 	"regexp"
 	"strings"
 	"testing"
 
+	admissionv1 "k8s.io/api/admissionregistration/v1"
 	"sigs.k8s.io/yaml"
 
 	"github.com/ha-install/ha-install/inventory"
@@ -57,4 +59,18 @@ func TestNoUpgradeDropsAnEditUnasked(t *testing.T) {
 		o.must("upgrade INVENTORY")
 		o.says("the manifest", string(o.World.Host("cp-1").Files[layout.APIServerManifest].Content), "--event-ttl=2h")
 	}}))
+}
+
+func TestRestoreEndsABypassOfWebhooksThatItsBackupHas(t *testing.T) {
+	t.Parallel()
+	const kind = "validatingwebhookconfigurations"
+	takeAll(t, []sequence{{"in place", threeMasters, func(t *testing.T, o *Operator) {
+		o.World.API.Set(kind, "", "policy", admissionv1.ValidatingWebhookConfiguration{Webhooks: []admissionv1.ValidatingWebhook{{
+			MatchConditions: []admissionv1.MatchCondition{{Name: "the-users-own"}, {Name: "ha-install.io/restore"}},
+		}}})
+		o.must("restore INVENTORY --from " + o.Backup())
+		if now := fmt.Sprint(o.World.API.Get(kind, "", "policy")); strings.Contains(now, "ha-install.io/restore") || !strings.Contains(now, "the-users-own") {
+			t.Errorf("the webhook is %s", now)
+		}
+	}}})
 }
