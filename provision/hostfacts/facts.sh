@@ -87,7 +87,7 @@ done
 emit kernel_release "$release"
 have dnf && have rpm && rpm --query kernel-core kernel-modules-extra 2>/dev/null | lines kernel_package
 [ -r "/lib/modules/$release/modules.dep" ] && emit modules_known 1
-for module in overlay br_netfilter vxlan ip_set ip_set_hash_ip ip_set_hash_net xt_set xt_physdev xt_NFLOG xt_limit xt_multiport xt_conntrack xt_comment; do
+for module in overlay br_netfilter vxlan ip_set ip_set_hash_ip ip_set_hash_net xt_set xt_physdev xt_NFLOG xt_limit xt_multiport xt_conntrack xt_comment xt_TPROXY xt_CT xt_mark xt_socket; do
 	if [ -d "/sys/module/$module" ]; then
 		emit module "$module"
 	elif [ -d "/lib/modules/$release" ] && have modprobe && modprobe -n -q "$module" 2>/dev/null; then

@@ -130,7 +130,7 @@ func decideTools(s checkedHost) []verdict {
 // decideModules checks the modules for containerd's snapshotter and the pod network.
 // flannel exits without bridge-nf-call-iptables; other networks may not care.
 func decideModules(s checkedHost) []verdict {
-	if out := append(disabledModules(s), s.unlessInstalled(missingModules(s))...); len(out) > 0 {
+	if out := slices.Concat(disabledModules(s), s.unlessInstalled(missingModules(s)), missingProxyModules(s)); len(out) > 0 {
 		return out
 	}
 	return ok("all there")

@@ -71,6 +71,19 @@ func decideNetworkPolicy(s checkedHost) []verdict {
 		"set spec.network.cni.networkPolicy: ignore, or "+s.facts.OS.Modules))
 }
 
+// proxyModules are what Cilium needs to redirect traffic to its proxies for DNS and HTTP.
+var proxyModules = []string{"xt_TPROXY", "xt_CT", "xt_mark", "xt_socket"}
+
+func missingProxyModules(s checkedHost) []verdict {
+	cni := s.cluster.Spec.Network.CNI
+	missing := slices.DeleteFunc(slices.Clone(proxyModules), func(m string) bool { return s.facts.Modules[m] })
+	if cni.Plugin != inventory.CNICilium || cni.Cilium.Values["l7Proxy"] == false || !s.facts.ModulesKnown || len(missing) == 0 {
+		return nil
+	}
+	return warn("the kernel lacks "+strings.Join(missing, ", "), "the modules of Cilium's proxy for DNS and HTTP",
+		"set spec.network.cni.cilium.values.l7Proxy: false, or "+s.facts.OS.Modules)
+}
+
 // PodObstacles lists the node settings that are known to break pods, each with its
 // fix. It is empty when the host does not answer.
 func PodObstacles(ctx context.Context, c *inventory.Cluster, h inventory.Host, reader host.Reader) []string {

@@ -1,10 +1,13 @@
 package preflight
 
 import (
+	"fmt"
 	"strings"
 	"testing"
 	"time"
 
+	"github.com/ha-install/ha-install/inventory"
+	"github.com/ha-install/ha-install/provision/distribution"
 	"github.com/ha-install/ha-install/provision/hostfacts"
 	"github.com/ha-install/ha-install/test/clusters"
 )
@@ -64,6 +67,29 @@ func TestPodObstacles(t *testing.T) {
 	} {
 		if got, _, _ := strings.Cut(strings.Join(podObstacles(workerSaying(t, fact)), "\n"), ";"); got != want {
 			t.Errorf("%s: %q, want %q", fact, got, want)
+		}
+	}
+}
+
+func TestCiliumsProxyNeedsItsModules(t *testing.T) {
+	cilium := inventory.CNI{Plugin: inventory.CNICilium}
+	withoutProxy := inventory.CNI{Plugin: inventory.CNICilium, Cilium: inventory.Cilium{Values: map[string]any{"l7Proxy": false}}}
+	for name, row := range map[string]struct {
+		cni                   inventory.CNI
+		known, tproxy, warned bool
+	}{
+		"one is missing":          {cilium, true, false, true},
+		"all are there":           {cilium, true, true, false},
+		"a container cannot tell": {cilium, false, false, false},
+		"the proxy is off":        {withoutProxy, true, false, false},
+		"flannel has no proxy":    {inventory.CNI{Plugin: inventory.CNIFlannel}, true, false, false},
+	} {
+		s := checkedHost{cluster: &inventory.Cluster{}}
+		s.cluster.Spec.Network.CNI, s.facts.ModulesKnown = row.cni, row.known
+		s.facts.OS = distribution.Identify([]byte("ID=debian\nVERSION_ID=12\n"))
+		s.facts.Modules = map[string]bool{"xt_TPROXY": row.tproxy, "xt_CT": true, "xt_mark": true, "xt_socket": true}
+		if got := fmt.Sprint(missingProxyModules(s)); strings.Contains(got, "the kernel lacks xt_TPROXY ") != row.warned {
+			t.Errorf("%s: %s", name, got)
 		}
 	}
 }

@@ -100,7 +100,7 @@ func (h *Host) facts(args []string) []byte {
 		say("sysctl_%s=262144\nsysctl_writable=%s", key, key)
 	}
 	say("modules_known=1\nresolv_conf=/etc/resolv.conf\nresolv=nameserver 192.0.2.53")
-	for module := range strings.FieldsSeq("overlay vxlan ip_set ip_set_hash_ip ip_set_hash_net xt_set xt_physdev xt_NFLOG xt_limit xt_multiport xt_conntrack xt_comment") {
+	for module := range strings.FieldsSeq("overlay vxlan ip_set ip_set_hash_ip ip_set_hash_net xt_set xt_physdev xt_NFLOG xt_limit xt_multiport xt_conntrack xt_comment xt_TPROXY xt_CT xt_mark xt_socket") {
 		say("module=%s", module)
 	}
 	if h.Kernel == "" || h.Packages["kernel-modules-extra-"+h.Kernel] == installed {
