@@ -91,6 +91,7 @@ func ReadHostFacts(ctx context.Context, h host.Reader) (HostFacts, error) {
 		return f, err
 	}
 	seen, err := h.Stat(ctx, layout.EtcdManifest, layout.EtcdMemberDir, kubehost.KubeletConfig, layout.APIServerManifest, templates.KeepalivedPath, layout.UpgradeMarkerFile,
+		kubehost.KubeletConf, declared.KubeletFlagsFile,
 		layout.AdoptedFile, templates.EncryptionConfigPath, declared.LinkSigns[0], declared.LinkSigns[1], selinuxDir, dnfDir, renewalTimerSigns[0], renewalTimerSigns[1])
 	if err != nil {
 		return f, err
@@ -103,6 +104,9 @@ func ReadHostFacts(ctx context.Context, h host.Reader) (HostFacts, error) {
 	_, f.Adopted = seen[layout.AdoptedFile]
 	_, f.ourEncryption = seen[templates.EncryptionConfigPath]
 	f.Etcd, f.traits = manifest || data, traitsIn(seen)
+	if !f.Etcd && seen[kubehost.KubeletConf].Size > 0 && seen[declared.KubeletFlagsFile].Size > 0 {
+		f.Node = true // a worker that has lost its config.yaml still runs its pods
+	}
 	if f.Balances {
 		config, err := h.ReadFile(ctx, templates.KeepalivedPath)
 		if err != nil {

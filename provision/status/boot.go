@@ -50,6 +50,9 @@ const fewHosts = 5
 
 // declaration warns of what works now, and would not outlast a boot or an upgrade.
 func (c *evaluation) declaration() {
+	if c.st.lacksKubeProxy {
+		c.warn("%s", kubeProxyDeleted)
+	}
 	hosts := map[string][]string{} // by text
 	for _, h := range c.st.Hosts {
 		if h.SSH != OK || c.outOfService(h.Name) || len(c.st.Running) > 0 {

@@ -59,6 +59,7 @@ func Collect(ctx context.Context, s *session.Session) Status {
 			wg.Go(func() { st.Addons = addons.States(looking, known.client, withNetwork(s.Cluster)) })
 			wg.Go(func() { reading.API, _ = gatekeeper.ReadAPI(looking, known.client) }) // the hosts' files stand in
 			wg.Go(func() { st.edits = editedConfigMaps(looking, known.client, configs) })
+			wg.Go(func() { st.lacksKubeProxy = known.lacksKubeProxy(looking, s.Cluster.Spec.Network.CNI) })
 			wg.Go(func() { st.plugin = checkPlugin(looking, s.Cluster, known.client) })
 		}
 		st.DNS = dnsStatus(looking, s, known)

@@ -14,6 +14,8 @@ import (
 	"github.com/ha-install/ha-install/provision/internal/netplugin"
 	"github.com/ha-install/ha-install/provision/internal/podstate"
 	"github.com/ha-install/ha-install/provision/kube"
+	"github.com/ha-install/ha-install/provision/kubehost"
+	"github.com/ha-install/ha-install/provision/layout"
 	"github.com/ha-install/ha-install/provision/podnetwork"
 )
 
@@ -88,4 +90,20 @@ func checkFlannel(ctx context.Context, c *inventory.Cluster, client *kube.Client
 		return new(cause("the DaemonSet of flannel is missing").fixedBy(applyCommand))
 	}
 	return nil
+}
+
+// kubeProxyDeleted is a warning, because the user may run another proxy.
+const kubeProxyDeleted = "the DaemonSet of kube-proxy is missing, so Services no longer follow their pods. If you have another proxy, delete the ConfigMap kube-proxy too; " +
+	"otherwise run on a master as root: kubeadm init phase addon kube-proxy --config $(ls " + layout.SettingsFile + " 2>/dev/null || echo " + kubehost.InitConfig + ")"
+
+// lacksKubeProxy asks the API, because lookups pass through the rules that its pods have left.
+func (a apiState) lacksKubeProxy(ctx context.Context, cni inventory.CNI) bool {
+	if len(a.proxies) > 0 || cni.WithoutKubeProxy() {
+		return false
+	}
+	if _, err := a.client.Addon(ctx, kube.KubeProxy); !apierrors.IsNotFound(err) {
+		return false
+	}
+	_, err := a.client.CoreV1().ConfigMaps(metav1.NamespaceSystem).Get(ctx, kube.KubeProxy, metav1.GetOptions{})
+	return err == nil
 }

@@ -77,6 +77,7 @@ type Status struct {
 	found          gatekeeper.Found
 	extensions     extensions
 	plugin         *Cause // what is wrong with the agents of the pod network
+	lacksKubeProxy bool
 }
 
 // Running is an operation in progress, according to the host locks.

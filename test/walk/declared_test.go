@@ -97,6 +97,21 @@ func TestDeclaredFilesBesideThoseOfOthers(t *testing.T) {
 			o.refuses("reboot INVENTORY w-1", o.Current(), templates.KubeletDropInRoot, "run ha-install upgrade INVENTORY")
 			o.must("upgrade INVENTORY", "reboot INVENTORY w-1")
 		}},
+		{"kube-proxy is deleted", threeMasters, func(t *testing.T, o *Operator) {
+			o.World.API.Remove("daemonsets", "kube-system", "kube-proxy")
+			o.says("status", o.warnings(), "the DaemonSet of kube-proxy is missing")
+			if o.World.API.Remove("configmaps", "kube-system", "kube-proxy"); strings.Contains(o.warnings(), "kube-proxy") {
+				t.Error(o.warnings())
+			}
+		}},
+		{"a worker without its config.yaml is not bare", threeMasters, func(t *testing.T, o *Operator) {
+			h := o.World.Host("w-1")
+			delete(h.Files, kubehost.KubeletConfig)
+			h.Put(sim.ProgramFile("runc"), 0o755, "another build")
+			if o.must("apply INVENTORY"); string(h.Files[sim.ProgramFile("runc")].Content) != "another build" {
+				t.Error("apply has replaced a program under running pods")
+			}
+		}},
 		{"an edit is named, and stops no reboot", threeMasters, func(_ *testing.T, o *Operator) {
 			o.World.Host("w-1").Put("/etc/crictl.yaml", 0o644, "debug: true\n")
 			o.says("status", o.warnings(), "w-1: /etc/crictl.yaml is not what the inventory gives it")
