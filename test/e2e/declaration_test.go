@@ -190,4 +190,26 @@ func fewCommands(t *testing.T) {
 	path := writeInventory(t, nil, nil)
 	wantNothingToApply(t, path, "after the install")
 	wantFewCommands(t, ha(t, "apply", "--debug", path))
+	for _, reading := range []string{"status", "plan", "reboot --plan"} {
+		if r := ha(t, append(strings.Fields(reading), "--debug", path)...); !strings.Contains(r.stderr, "debug    w-1") {
+			t.Errorf("%s --debug logs no command:\n%s", reading, r.tail())
+		}
+	}
+}
+
+func kubeProxyDeleted(t *testing.T) {
+	path, config := writeInventory(t, nil, nil), func() string {
+		return kubectl(t, "-n", "kube-system", "get", "configmap/kube-proxy", "-o", "jsonpath={.data}")
+	}
+	before := config()
+	kubectl(t, "-n", "kube-system", "delete", "daemonset/kube-proxy", "--cascade=foreground")
+	r := ha(t, "status", path)
+	command := regexp.MustCompile(`kubeadm init phase addon kube-proxy .*`).FindString(r.stdout)
+	if command == "" {
+		t.Fatalf("status has no command:\n%s", r.stdout)
+	}
+	shell(t, "cp-2", command)
+	kubectl(t, "-n", "kube-system", "rollout", "status", "daemonset/kube-proxy", "--timeout", "2m")
+	wantText(t, "its settings", config(), before)
+	awaitVerdict(t, path, time.Minute, "PASS with kube-proxy", func(r result) bool { return passes(r) && !strings.Contains(r.stdout, command) })
 }

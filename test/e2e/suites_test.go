@@ -66,6 +66,7 @@ func suites() map[string][]part {
 			{"edited by hand", editedByHand},
 			{"locked out", lockedOut.play},
 			{"flannel crashes", flannelCrashes.play},
+			{"kube-proxy is deleted", kubeProxyDeleted},
 			{"every item", everyDeclaredItem}, // last: it leaves timers
 		},
 		"causes": {fresh, {"causes", causes}},
@@ -74,6 +75,8 @@ func suites() map[string][]part {
 			{"status on one screen", statusOnOneScreen},
 			{"the walk", theManualsWalk},
 			{"the pipeline", theManualsPipeline},
+			{"the alert of a failed backup", theManualsAlert},
+			{"the night without internet", theManualsNight},
 		},
 		"far": {
 			{"install from far away", farInstall},
