@@ -13,6 +13,7 @@ import (
 	"github.com/ha-install/ha-install/provision/host"
 	"github.com/ha-install/ha-install/provision/internal/gatekeeper"
 	"github.com/ha-install/ha-install/provision/internal/hold"
+	"github.com/ha-install/ha-install/provision/kube"
 	"github.com/ha-install/ha-install/provision/layout"
 	"github.com/ha-install/ha-install/provision/node"
 	"github.com/ha-install/ha-install/provision/phase"
@@ -133,6 +134,9 @@ func (r *comeback) repairs() (phases []phase.Phase) {
 func (r *comeback) keepingClientsAway(start phase.Phase) phase.Phase {
 	if release := start.Do; isMaster(r.Host) {
 		start.Do = func(ctx context.Context) error {
+			if !r.otherAPIServersReady(ctx) { // it may be the only one, which its own kubelet then needs too
+				return release(ctx)
+			}
 			_ = r.Each(ctx, r.Cluster.Balancers(), func(ctx context.Context, _ inventory.Host, h host.Host) error { // a balancer that is down sends nobody
 				return balancer.APIServerBackend.Drain(ctx, h, r.Host.Name, timing.DrainExpiry)
 			})
@@ -140,6 +144,15 @@ func (r *comeback) keepingClientsAway(start phase.Phase) phase.Phase {
 		}
 	}
 	return start
+}
+
+func (r *comeback) otherAPIServersReady(ctx context.Context) bool {
+	return r.Each(ctx, r.Cluster.ControlPlanes(), func(ctx context.Context, ih inventory.Host, _ host.Host) error {
+		if ih.Name == r.Host.Name {
+			return nil
+		}
+		return r.WithAPIOf(ih, func(ctx context.Context, client *kube.Client) error { return client.Readyz(ctx) })(ctx)
+	}) == nil
 }
 
 func (r *comeback) finish(ctx context.Context, run *phase.Runner) error {

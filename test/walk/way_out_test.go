@@ -192,6 +192,11 @@ func TestStatusNamesAWayOut(t *testing.T) {
 			o.killAfter(beginOnMaster, "cp-1: drain")
 			o.refuses("shutdown INVENTORY", o.Current(), "NOT stopped")
 		}},
+		{"when maintenance ends during an interrupted shutdown", threeMasters, func(_ *testing.T, o *Operator) {
+			o.must("maintenance begin INVENTORY cp-3")
+			o.killAfter("shutdown INVENTORY", "stop-api")
+			_ = o.Run("maintenance end INVENTORY cp-3", o.Current(), Kill{})
+		}},
 		{"when a host moves after an interrupted shutdown", threeMasters, func(_ *testing.T, o *Operator) {
 			o.killAfter("shutdown INVENTORY", "stop-api")
 			o.powerReturns(nil)
