@@ -99,7 +99,7 @@ func (c *change) balancers(k *node.Kit, stopped []inventory.Host) phase.Stage {
 			update.Phases = append(update.Phases, stage.Phases...)
 		}
 	}
-	for _, p := range update.Phases {
+	for i, p := range update.Phases {
 		if ih, _ := c.Cluster.HostByName(p.Host); p.Name == "balancer" && hold.HasKeepalived(c.Cluster, ih) && slices.Contains(inventory.HostNames(stopped), p.Host) {
 			start := hold.Release(k.Session, ih, hold.Keepalived)
 			start.Gate, p.Gate = p.Gate, nil
@@ -108,7 +108,10 @@ func (c *change) balancers(k *node.Kit, stopped []inventory.Host) phase.Stage {
 			p.Gate = nil
 			last = append(last, p)
 		} else {
-			running = append(running, p)
+			if _, out := c.Admission().AbsenceOf(p.Host); out { // an interrupted maintenance may hold its keepalived
+				update.Phases[i].Gate = nil
+			}
+			running = append(running, update.Phases[i])
 		}
 	}
 	if len(held) == 0 {

@@ -106,6 +106,9 @@ func (c *change) applies() bool {
 	if len(c.LeftOut()) > 0 || slices.ContainsFunc(found.Findings, func(f gatekeeper.Finding) bool { return f.State.Interrupted() && f.State > gatekeeper.Shutdown }) {
 		return false
 	}
+	if c.rebuild == nil && slices.ContainsFunc(found.Absences, func(a gatekeeper.Absence) bool { return !c.hosts[a.Host].due() }) {
+		return false // this run does not start it, so it may be half stopped
+	}
 	return !c.idle() || found.Applied != nil && len(found.Absences) == 0 && slices.ContainsFunc(c.Cluster.ControlPlanes(), func(ih inventory.Host) bool {
 		was, known := found.Applied.Inventory.Masters()[ih.Name]
 		return known && was != ih.InternalAddress
