@@ -54,6 +54,7 @@ func Workflow(o Options) session.Workflow {
 		r := &rollingReboot{Options: o, drainer: &cordon.Drainer{Session: s, Owner: verb, Options: o.Drain, Workloads: o.Workloads}}
 		job, err := node.OnRunningCluster(verb, r.decide).Open(ctx, s)
 		job.KeepsMasters = func() bool { return !slices.ContainsFunc(r.waiting(), isMaster) }
+		job.Safe = func() bool { return r.startsNoStandby(ctx) }
 		return job, err
 	}}
 }

@@ -10,6 +10,7 @@ import (
 	"github.com/ha-install/ha-install/provision/controlplane"
 	"github.com/ha-install/ha-install/provision/etcd"
 	"github.com/ha-install/ha-install/provision/internal/gatekeeper"
+	"github.com/ha-install/ha-install/provision/internal/hold"
 	"github.com/ha-install/ha-install/provision/phase"
 	"github.com/ha-install/ha-install/provision/podnetwork"
 	"github.com/ha-install/ha-install/provision/quorum"
@@ -73,6 +74,18 @@ func (r *rollingReboot) startBalancer(ih inventory.Host) phase.Phase {
 		GateTimeout: timing.RestartTimeout,
 		Explain:     explain(phase.ChangeStart, "haproxy, keepalived", ""),
 	}
+}
+
+// startsNoStandby is for an interrupted change of the VIP, which leaves standby balancers stopped. With its old
+// files, one would take the VIP beside its holder.
+func (r *rollingReboot) startsNoStandby(ctx context.Context) bool {
+	return !slices.ContainsFunc(r.waiting(), func(ih inventory.Host) bool {
+		if !hold.HasKeepalived(r.Cluster, ih) {
+			return false
+		}
+		runs, err := balancer.Runs(ctx, r.Session, ih)
+		return !runs || err != nil
+	})
 }
 
 // verifyPods stops the run at the first host whose new kernel breaks the pod network.

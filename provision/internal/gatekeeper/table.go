@@ -109,7 +109,7 @@ var table = map[string]string{
 	"certs rotate-encryption-key":      "X | w X X w w w X | X X w X X w X w w w | . . R . . X w",
 	"certs rotate-service-account-key": "X | w X X w w w X | X X w X X w X w w w | . . . R . X X",
 	"certs turn":                       ". | . . . . . . . | . X . . . . . . . . | . . . . . . .",
-	"reboot":                           "X | w X X w w X X | X X w X X w w w w R | . . . . . L w",
+	"reboot":                           "X | w X X w w X X | X X w X X w L w w R | . . . . . L w",
 	"maintenance begin":                "X | X X X X X X X | X X X X X X X X X w | . . . . . L w",
 	"maintenance end":                  "X | w X X X X X X | X L X w X w w w w w | . . . . . R R",
 	"shutdown":                         "X | X X X w w w X | X X X R X X X X X w | . . . . . L w",
