@@ -159,10 +159,14 @@ func requireSameVersion(c *inventory.Cluster, facts map[string]HostFacts, upgrad
 			return failure.OnHost(h.Name, err)
 		}
 		if v := facts[h.Name].version; v != "" && v != wanted {
+			run := "ha-install upgrade INVENTORY; or set spec.kubernetes.version to " + v + " to keep the running version. An upgrade needs all masters, so replace a lost one at " + v + " first"
+			if len(c.ControlPlanes()) == 2 {
+				run = "set spec.kubernetes.version to " + v + ", and run the same command again. Two masters cannot be upgraded, so add a third at " + v + " first"
+			}
 			return &failure.ConflictError{
 				What: fmt.Sprintf("%s runs Kubernetes %s, the inventory wants %s", h.Name, v, wanted),
 				Why:  "apply does not change the version of a running cluster: an upgrade must follow a specific order",
-				Run:  "ha-install upgrade INVENTORY; or set spec.kubernetes.version to " + v + " to keep the running version. An upgrade needs all masters, so replace a lost one at " + v + " first",
+				Run:  run,
 			}
 		}
 	}

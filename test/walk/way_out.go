@@ -146,7 +146,7 @@ func (o *Operator) follow(line string) string {
 	if flag := moreFlags.FindStringSubmatch(run); flag != nil && strings.HasPrefix(line, migrateAddresses) {
 		return line + " " + flag[1]
 	}
-	if v := runningVersion.FindStringSubmatch(run); v != nil && o.lacksMaster() {
+	if v := runningVersion.FindStringSubmatch(run); v != nil && (o.lacksMaster() || strings.HasPrefix(run, v[0])) {
 		o.Edit(func(c *inventory.Cluster) { c.Spec.Kubernetes.Version = v[1] })
 		return line
 	}

@@ -2,6 +2,7 @@ package walk
 
 import (
 	"errors"
+	"fmt"
 	"slices"
 	"strings"
 	"testing"
@@ -195,7 +196,19 @@ func TestStatusNamesAWayOut(t *testing.T) {
 		{"when maintenance ends during an interrupted shutdown", threeMasters, func(_ *testing.T, o *Operator) {
 			o.must("maintenance begin INVENTORY cp-3")
 			o.killAfter("shutdown INVENTORY", "stop-api")
-			_ = o.Run("maintenance end INVENTORY cp-3", o.Current(), Kill{})
+			o.must("maintenance end INVENTORY cp-3")
+		}},
+		{"and no reboot starts a standby with the old VIP", threeMasters, func(_ *testing.T, o *Operator) {
+			o.toOtherVIP()
+			o.killAfter("migrate endpoint INVENTORY", "lb-1: balancer")
+			o.refuses("reboot INVENTORY", o.Current(), "migrate endpoint")
+		}},
+		{"for two masters and an inventory with a newer release", threeMasters, func(_ *testing.T, o *Operator) {
+			o.PowerOff("cp-2")
+			o.must("remove --dead INVENTORY cp-2")
+			o.Drop("cp-2")
+			o.toWantedVersion()
+			o.refuses("apply INVENTORY", o.Current(), "run: set spec.kubernetes.version to")
 		}},
 		{"when a host moves after an interrupted shutdown", threeMasters, func(_ *testing.T, o *Operator) {
 			o.killAfter("shutdown INVENTORY", "stop-api")
@@ -219,4 +232,22 @@ func TestStatusNamesAWayOut(t *testing.T) {
 			o.refuses("etcd defragment --all INVENTORY", o.Current(), "cp-2 has no etcd")
 		}},
 	})
+}
+
+func TestAHostMovesWhileABalancerIsHalfOutOfService(t *testing.T) {
+	t.Parallel()
+	var rows []sequence
+	for point := 5; point <= 8; point++ {
+		rows = append(rows, sequence{fmt.Sprint("after ", point, " changes"), threeMasters, func(_ *testing.T, o *Operator) {
+			_ = o.Run("ha-install maintenance begin INVENTORY lb-2", o.Current(), Kill{Point: point}) // it is killed
+			o.Renumber("cp-3")
+			o.must("migrate addresses INVENTORY")
+		}})
+	}
+	takeAll(t, append(rows, sequence{"and its master is back", Layouts[3], func(_ *testing.T, o *Operator) {
+		o.must("maintenance begin INVENTORY cp-2")
+		o.killAfter("maintenance end INVENTORY cp-2", "cp-2: start-kubelet")
+		o.Renumber("w-1")
+		o.must("migrate addresses INVENTORY")
+	}}))
 }
