@@ -138,7 +138,8 @@ func (b *bench) statusBesideTheRelease(ctx context.Context, light []lab.LightHos
 // onFleet runs a verb on the lab's hosts and the light ones, once the machine is idle.
 func (b *bench) onFleet(ctx context.Context, binary, name, verb string, light []lab.LightHost, bundle string) (run, error) {
 	inventory := filepath.Join(b.dir, "fleet.yaml")
-	if err := b.lab.WriteInventory(inventory, lab.InventoryOptions{Light: light, Bundle: bundle}); err != nil {
+	// The last release gives a dial 2 s, however many hosts share the processors.
+	if err := b.lab.WriteInventory(inventory, lab.InventoryOptions{Light: light, Bundle: bundle, SlowDials: binary != b.binary}); err != nil {
 		return run{}, err
 	}
 	log, err := os.Create(filepath.Join(b.dir, name+".json"))

@@ -16,11 +16,12 @@ var inventoryTemplate string
 
 // InventoryOptions says how an inventory of the lab differs from the standard one.
 type InventoryOptions struct {
-	Hosts    []string // names; default: all but the spares
-	Version  string   // default DefaultVersion
-	Light    []LightHost
-	Failover inventory.Failover
-	Bundle   string // a file to install from, instead of the mirror
+	Hosts     []string // names; default: all but the spares
+	Version   string   // default DefaultVersion
+	Light     []LightHost
+	Failover  inventory.Failover
+	SlowDials bool   // preflight only warns of hosts that do not answer each other in time
+	Bundle    string // a file to install from, instead of the mirror
 	// Routed gives each node its own balancer, and its address behind the router. See Route.
 	Routed bool
 }
@@ -83,7 +84,8 @@ func (l *Lab) WriteInventory(path string, opts InventoryOptions) error {
 	var out bytes.Buffer
 	if err := tmpl.Execute(&out, map[string]any{
 		"Version": opts.Version, "VIP": l.VIP, "Key": l.Key(), "KnownHosts": l.KnownHosts(),
-		"Mirror": MirrorAddress, "Trust": filepath.Join(l.MirrorDir(), "trust.pem"), "Upstream": os.Getenv("HA_INSTALL_LAB_SOFTWARE") == "upstream",
+		"SlowDials": opts.SlowDials,
+		"Mirror":    MirrorAddress, "Trust": filepath.Join(l.MirrorDir(), "trust.pem"), "Upstream": os.Getenv("HA_INSTALL_LAB_SOFTWARE") == "upstream",
 		"Routed": opts.Routed, "Failover": opts.Failover, "Bundle": opts.Bundle, "Light": opts.Light, "Hosts": hosts, "CgroupV1": cgroupV1(),
 		"Containers": l.Provider == providerLXC, "Mixed": machines, "IsContainer": containers,
 	}); err != nil {
