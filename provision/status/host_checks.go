@@ -85,7 +85,12 @@ func (c *hostChecks) files(ctx context.Context, h host.Reader) {
 	ctx = phase.Reusing(phase.WithReadings(ctx))
 	st, cluster, master := c.st, c.session.Cluster, c.ih.Role == inventory.RoleControlPlane
 	look.Take(ctx, h, func(q *look.Questions) {
-		declared.Host{Host: c.ih, Cluster: cluster}.NoteFiles(ctx, q)
+		// Workers are many, so they get few commands. The others' records must be read even if their systemd hangs.
+		if d := (declared.Host{Host: c.ih, Cluster: cluster}); c.ih.Role == inventory.RoleWorker {
+			d.NoteInspection(ctx, q)
+		} else {
+			d.NoteFiles(ctx, q)
+		}
 		handedit.Note(q, c.ih)
 		if _, _ = gatekeeper.ReadHost(ctx, q, c.ih.Role); master {
 			_, _ = readDamagedFiles(ctx, q)

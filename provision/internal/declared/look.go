@@ -6,17 +6,31 @@ import (
 	"github.com/ha-install/ha-install/inventory"
 	"github.com/ha-install/ha-install/provision/host"
 	"github.com/ha-install/ha-install/provision/internal/look"
+	"github.com/ha-install/ha-install/provision/system"
 	"github.com/ha-install/ha-install/templates"
 )
 
 // NoteFiles notes the files that Inspect and the steps will ask about, whatever links the host turns out to have.
 func (h Host) NoteFiles(ctx context.Context, q *look.Questions) {
+	items := h.likelyItems(ctx, q)
+	q.Paths = append(q.Paths, namesOf(FileKind, items)...)
+}
+
+// NoteInspection notes all that Inspect asks, but for ctr, which hangs on a stopped containerd.
+func (h Host) NoteInspection(ctx context.Context, q *look.Questions) {
+	items := h.likelyItems(ctx, q)
+	q.Paths = append(q.Paths, namesOf(FileKind, items)...)
+	_, _ = readKernel(ctx, q, namesOf(SwitchKind, items))
+	_, _ = system.ReadUnits(ctx, q, namesOf(UnitKind, items)...)
+}
+
+func (h Host) likelyItems(ctx context.Context, q *look.Questions) []Item {
 	known, _, _ := identify(ctx, q, h)
 	if h.Release.Family == nil {
 		h.Release = known.Release
 	}
 	items, _ := h.Items(Found{links: Links{true, true}}) // the true question reports that
-	q.Paths = append(q.Paths, namesOf(FileKind, items)...)
+	return items
 }
 
 // NoteSteps notes what else the steps ask of a host that is as declared.
