@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"os"
 	"strings"
+	"syscall"
 	"testing"
 	"time"
 
@@ -35,9 +36,16 @@ func TestManyHostsAreFast(t *testing.T) {
 		fmt.Fprintf(&hosts, "    - {name: w-%d, address: 198.18.%d.%d, role: worker, labels: {a: b}}\n", i, i/250, i%250+1)
 	}
 	text = edit(t, text, "  software:\n", hosts.String()+"  network: {podCIDR: 10.0.0.0/10}\n  software:\n")
-	began := time.Now()
+	cpuTime := func() time.Duration { // other programs do not add to it
+		var used syscall.Rusage
+		if err := syscall.Getrusage(syscall.RUSAGE_SELF, &used); err != nil {
+			t.Fatal(err)
+		}
+		return time.Duration(used.Utime.Nano())
+	}
+	began := cpuTime()
 	c := mustParse(t, "f", text)
-	if took := time.Since(began); took > 5*time.Second {
+	if took := cpuTime() - began; took > 5*time.Second {
 		t.Errorf("5003 nodes took %s", took)
 	}
 	if got := len(c.Nodes()); got != 5003 {

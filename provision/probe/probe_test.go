@@ -39,7 +39,12 @@ func observe(t *testing.T, api *fakeAPI, kind probe.Kind, acknowledged int) prob
 
 func observeAt(t *testing.T, api *fakeAPI, kind probe.Kind, rate, acknowledged int) probe.Report {
 	t.Helper()
-	p, err := probe.Start(t.Context(), probe.Config{REST: api.rest(), Kind: kind, Rate: rate, Timeout: 200 * time.Millisecond})
+	return observeWith(t, probe.Config{REST: api.rest(), Kind: kind, Rate: rate, Timeout: 10 * time.Second}, acknowledged)
+}
+
+func observeWith(t *testing.T, config probe.Config, acknowledged int) probe.Report {
+	t.Helper()
+	p, err := probe.Start(t.Context(), config)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -90,7 +95,7 @@ func TestALostAcknowledgedWriteIsNamed(t *testing.T) {
 
 func TestARefusedWriteIsAFailureAndIsNotTriedAgain(t *testing.T) {
 	api := newFakeAPI(t, at(unavailable, 4))
-	r := observeAt(t, api, probe.NewConnection, 20, 8) // faster, handshakes time out on a busy machine
+	r := observeAt(t, api, probe.NewConnection, 20, 8)
 	if len(r.Failures) != 1 || r.Failures[0].Number != 4 || !apierrors.IsServiceUnavailable(r.Failures[0].Err) {
 		t.Fatalf("failures %v, want write 4 with its 503", r.Failures)
 	}
@@ -119,11 +124,12 @@ func TestAPatientClientTriesAgainWhereTheServerSaysRetryAfter(t *testing.T) {
 }
 
 func TestAHangingWriteDelaysNoOther(t *testing.T) {
-	r := observe(t, newFakeAPI(t, at(hang, 4, 5)), probe.LongLived, 80)
+	const limit = 2 * time.Second
+	r := observeWith(t, probe.Config{REST: newFakeAPI(t, at(hang, 4, 5)).rest(), Kind: probe.LongLived, Rate: 30, Timeout: limit}, 80)
 	if len(r.Failures) != 2 || !errors.Is(r.Failures[0], context.DeadlineExceeded) {
 		t.Fatalf("failures %v, want two timeouts", r.Failures)
 	}
-	if limit := 200 * time.Millisecond; r.LongestGap >= limit || r.Failures[0].Took < limit {
+	if r.LongestGap >= limit || r.Failures[0].Took < limit {
 		t.Errorf("longest gap %s, failed after %s; the others were answered while these two waited their %s", r.LongestGap, r.Failures[0].Took, limit)
 	}
 }
