@@ -96,14 +96,14 @@ test-packages:
 # a summary, or on failure all but the passes. GOGC=400 saves a tenth of the CPU time and
 # needs less than 1.3 GB of memory. The simulated hosts' many handshakes do without post-quantum keys.
 WORKFLOWS = log=$$(mktemp) && trap 'rm -f "$$log"' EXIT && \
-	if GOGC=400 GODEBUG=tlsmlkem=0 $(1) go test -vet=off -ldflags=-s -timeout 60m -parallel $$((4 * $$(nproc))) $(SIMULATED) -v $(2) >"$$log" 2>&1; then grep -E 'killed at|different calls|^ok' "$$log"; else grep -vE '^=== |^ *--- PASS|killed at [0-9]+ of|reading response body' "$$log"; exit 1; fi
+	if GOGC=400 GODEBUG=tlsmlkem=0 $(1) go test -vet=off -ldflags=-s -timeout 60m -parallel $$((4 * $$(nproc))) $(SIMULATED) -v >"$$log" 2>&1; then grep -E 'killed at|different calls|^ok' "$$log"; else grep -vE '^=== |^ *--- PASS|killed at [0-9]+ of|reading response body' "$$log"; exit 1; fi
 
 # A sample of the cut points, at low priority so that tests with real servers go first.
 test-workflows:
 	@$(call WORKFLOWS,nice -n 15)
 
 test-everywhere: ## The same with every workflow killed at every point: minutes
-	@$(call WORKFLOWS,HA_INSTALL_EVERYWHERE=2,-run 'Anywhere|Fault|Killed|Reset')
+	@$(call WORKFLOWS,HA_INSTALL_EVERYWHERE=2)
 
 WALKS ?= 300
 walks: go ## Random sequences of verbs and faults on the simulator; WALKS=300 FIRST=seed MOVES=8
@@ -135,7 +135,7 @@ browser: go # Compile the driver now, not during a timed test
 # Run nothing else at the same time: busy cores delay the hosts, and the suite
 # asserts that no write fails.
 e2e: build browser lab-up tenants ## The quick suite on real hosts, and the report's page in a browser
-	@./test/suite.sh -timeout 70m ./test/e2e ./test/lab ./test/fault ./test/browser ./provision/boot ./templates/settings
+	@./test/suite.sh -timeout 70m -skip TestLocalBalancers ./test/e2e ./test/lab ./test/fault ./test/browser ./provision/boot ./templates/settings
 
 # See test/e2e/suites_test.go. Each suite starts from any state of the lab, and may take an hour.
 SUITES := core network restarts sequences walks keys years failures recovery members installs hosts adopt layouts routed routed-tenants routed-dual-stack routed-ipv6 endpoint dual-stack ipv6-only add-ipv6 cilium to-cilium upgrades versions upgrade-faults upgrade-kills lived-in causes declaration tenants application shapes maintenance addresses manual far far-verbs transfers machines kernel arm64 conformance settings

@@ -69,10 +69,9 @@ func cores(t *testing.T, p *process, d time.Duration) float64 {
 	return used[1]
 }
 
+// TestLocalBalancers measures for two minutes, so only the suite "settings" runs it.
 func TestLocalBalancers(t *testing.T) {
-	if *long { // it measures for two minutes
-		t.Run("the checks of 200 nodes cost less than a tenth of a core", checksOf200Nodes)
-	}
+	t.Run("the checks of 200 nodes cost less than a tenth of a core", checksOf200Nodes)
 }
 
 func checksOf200Nodes(t *testing.T) {

@@ -57,7 +57,9 @@ func startSlowRequests(t *testing.T, kubeconfig string, routes ...func(*rest.Con
 	stop = sync.OnceFunc(func() {
 		ended.Store(true)
 		clients.Wait()
-		t.Logf("%d slow requests were served", served.Load())
+		if t.Logf("%d slow requests were served", served.Load()); served.Load() < slowClients {
+			t.Error("nearly all slow requests were refused, so none could be cut")
+		}
 	})
 	t.Cleanup(stop)
 	return stop

@@ -131,7 +131,7 @@ func planOfUpgrade(t *testing.T, after string) {
 	s, _ := statusOf(t, after)
 	var r result
 	unchanged(t, "a plan", func() { r = ha(t, "upgrade", "--plan", after) })
-	if r.code != 0 && r.code != 2 {
+	if r.code != 2 {
 		t.Errorf("exit %d\n%s", r.code, r.tail())
 	}
 	for _, text := range append(slices.Clone(baseHosts[2:]), lab.OlderVersion, lab.DefaultVersion, "can lose  1 -> 0") {

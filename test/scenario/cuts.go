@@ -232,7 +232,9 @@ func (f Workflow) Everywhere(t *testing.T) {
 			told += fmt.Sprintf("; %s: %d of %d", fault, struck[fault], n)
 		}
 	}
-	t.Log(told)
+	if t.Log(told); len(kills)+len(struck) == 0 && *callsFlag == "" {
+		t.Error("the workflow was neither killed, nor struck by a fault")
+	}
 }
 
 // Walk kills several successive runs at random points, then checks that one more run finishes.
