@@ -87,6 +87,18 @@ func (w *World) Write() {
 	}
 }
 
+// CatchUp gives the members that vote the writes that they have missed.
+func (w *World) CatchUp() {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	voting, _ := w.connectedVoters()
+	for _, h := range w.hosts {
+		if slices.Contains(voting, h.listed()) && w.quorate() {
+			h.Lags = 0
+		}
+	}
+}
+
 // MostRecent returns the hosts with power whose data lacks the fewest writes.
 func (w *World) MostRecent() (names []string) {
 	w.mu.Lock()

@@ -36,6 +36,9 @@ func (h *Host) systemctl(argv []string) error {
 		return nil
 	}
 	for _, unit := range units {
+		if !strings.Contains(unit, ".") {
+			unit += ".service"
+		}
 		var err error
 		switch argv[1] {
 		case "start":
@@ -50,7 +53,9 @@ func (h *Host) systemctl(argv []string) error {
 		case "restart", "reload-or-restart":
 			err = h.start(argv, unit)
 		case "enable":
-			err = h.enable(argv, unit)
+			if err = h.enable(argv, unit); err == nil && now && !h.active(unit) {
+				err = h.start(argv, unit)
+			}
 		case "stop":
 			if _, ok := h.exists(unit); !ok {
 				return h.failure(argv, 5, "Unit "+unit+" not loaded.")

@@ -154,6 +154,7 @@ func (o *Operator) Run(line string, file *inventory.Cluster, kill Kill) error {
 	}
 	o.steps = append(o.steps, Step{Line: line, File: file})
 	err = o.execute(c, line, file, kill)
+	w.CatchUp()
 	step := &o.steps[len(o.steps)-1]
 	step.Killed, step.Failed = errors.Is(err, ErrKilled), err != nil
 	outcome := "ok"

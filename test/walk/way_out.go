@@ -10,6 +10,7 @@ import (
 	"github.com/ha-install/ha-install/provision/quorum"
 	"github.com/ha-install/ha-install/provision/session"
 	"github.com/ha-install/ha-install/provision/status"
+	"github.com/ha-install/ha-install/provision/system"
 	"github.com/ha-install/ha-install/test/scenario"
 )
 
@@ -32,7 +33,7 @@ func (o *Operator) WayOut() {
 	o.note("# the way out")
 	line, tried := "", map[string]int{}
 	for range patience {
-		if line == "" {
+		if line == "" && len(o.Wrong) == 0 {
 			st := o.Status(o.Current())
 			if st.State == quorum.Pass && len(st.Unfinished) == 0 {
 				return
@@ -106,7 +107,21 @@ func (o *Operator) adviceOf(st status.Status) string {
 	if len(advice.Unlist) > 0 {
 		o.Drop(advice.Unlist...)
 	}
+	if advice.Command == "" && len(st.Causes) > 0 && st.Causes[0].Fixes && st.Causes[0].RunOn != "" {
+		o.runOnHost(st.Causes[0].RunOn, st.Causes[0].Command)
+		return askAgain
+	}
 	return advice.Command
+}
+
+func (o *Operator) runOnHost(name, line string) {
+	o.note("ssh %s %s", name, line)
+	ctx := o.World.Begin(o.t.Context(), nil)
+	s := session.Connect(ctx, o.Current(), "", o.World.Dial)
+	defer func() { _ = s.Close() }()
+	if err := system.RunAll(ctx, s.On(name), strings.Fields(line)); err != nil {
+		o.wrong("%v", err)
+	}
 }
 
 // off returns the masters of the current inventory that have no power.
@@ -139,11 +154,12 @@ func (o *Operator) follow(line string) string {
 		return line
 	}
 	_, run, _ := strings.Cut(err.Error(), "\nrun: ")
-	if name := toPowerOff.FindStringSubmatch(run); name != nil && (strings.HasPrefix(line, "ha-install recover") || strings.HasPrefix(line, migrateAddresses)) {
+	rebuilds := strings.HasPrefix(line, "ha-install recover") || strings.HasPrefix(line, migrateAddresses)
+	if name := toPowerOff.FindStringSubmatch(run); name != nil && rebuilds {
 		o.PowerOff(name[1])
 		return ""
 	}
-	if flag := moreFlags.FindStringSubmatch(run); flag != nil && strings.HasPrefix(line, migrateAddresses) {
+	if flag := moreFlags.FindStringSubmatch(run); flag != nil && rebuilds {
 		return line + " " + flag[1]
 	}
 	if v := runningVersion.FindStringSubmatch(run); v != nil && (o.lacksMaster() || strings.HasPrefix(run, v[0])) {

@@ -210,6 +210,9 @@ func TestStatusNamesAWayOut(t *testing.T) {
 			o.toWantedVersion()
 			o.refuses("apply INVENTORY", o.Current(), "run: set spec.kubernetes.version to")
 		}},
+		{"when a reset has only stopped a worker's kubelet", threeMasters, func(_ *testing.T, o *Operator) {
+			o.runOnHost("w-1", "systemctl stop kubelet")
+		}},
 		{"when a host moves after an interrupted shutdown", threeMasters, func(_ *testing.T, o *Operator) {
 			o.killAfter("shutdown INVENTORY", "stop-api")
 			o.powerReturns(nil)
