@@ -67,8 +67,11 @@ func wantInUse(t *testing.T, path string) {
 	if len(rows) < 50 {
 		t.Errorf("%d certificates", len(rows))
 	}
-	served := 0
+	served, workers := 0, 1
 	for _, c := range rows {
+		if c.host == "w-2" {
+			workers = 2
+		}
 		if c.Restart != "" || c.Served != nil && !c.Served.Same {
 			t.Errorf("%s: %s: restart %q, served %+v", c.host, c.File, c.Restart, c.Served)
 		}
@@ -76,7 +79,7 @@ func wantInUse(t *testing.T, path string) {
 			served++
 		}
 	}
-	if served != 3*4+1 { // etcd twice, the API server and the kubelet of each master, and a worker's
+	if served != 3*4+workers { // etcd twice, the API server and the kubelet of each master, and each worker's
 		t.Errorf("%d certificates are served", served)
 	}
 }
