@@ -36,10 +36,10 @@ stop_etcd() {
 const refuseNewFunction = `refuse_new() {
 	flags=$(tr '\0' '\n' <"/proc/$1/cmdline") || return 0
 	iptables=iptables
-	if echo "$flags" | grep -q '^--advertise-address=.*:'; then iptables=ip6tables; fi
+	if printf '%s\n' "$flags" | grep -q '^--advertise-address=.*:'; then iptables=ip6tables; fi
 	iptables=$(command -v $iptables) || return 0
-	if echo "$flags" | grep -q '^--shutdown-delay-duration=.*[1-9]'; then return; fi
-	rule="INPUT -p tcp --syn --dport $(echo "$flags" | sed -n 's/^--secure-port=//p') -j REJECT --reject-with tcp-reset"
+	if printf '%s\n' "$flags" | grep -q '^--shutdown-delay-duration=.*[1-9]'; then return; fi
+	rule="INPUT -p tcp --syn --dport $(printf '%s\n' "$flags" | sed -n 's/^--secure-port=//p') -j REJECT --reject-with tcp-reset"
 	systemd-run --quiet --collect --property "ExecStartPre=$iptables -w -I $rule" --property "ExecStopPost=$iptables -w -D $rule" sleep 5 || return 0
 	sleep 1
 }

@@ -38,7 +38,7 @@ func operators(t testing.TB, n int) ([]*SSH, *sshd.Server) {
 }
 
 func holderOf(operation string) host.Holder {
-	return host.Holder{Operation: operation, Command: "ha-install apply x.yaml", Operator: operation + "@laptop", PID: 4711, Since: time.Unix(1700000000, 0).UTC()}
+	return host.Holder{Operation: operation, Command: `ha-install apply clusters\new.yaml`, Operator: operation + "@laptop", PID: 4711, Since: time.Unix(1700000000, 0).UTC()}
 }
 
 // locked locks a host and raises its epoch.

@@ -58,3 +58,15 @@ func TestOnlyWholeKeysAreListed(t *testing.T) {
 		t.Errorf("%q", out)
 	}
 }
+
+func TestATimersStateArrivesWithItsBackslashes(t *testing.T) {
+	const state = `{"error":"no space\nwhy: \"C:\\copies\" is full"}`
+	file := filepath.Join(t.TempDir(), "state.json")
+	if err := os.WriteFile(file, []byte(state+"\n"), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	out, err := exec.CommandContext(t.Context(), "sh", "-c", "systemctl() { :; }\n"+ScheduleStatusScript, "test", file, file).Output()
+	if err != nil || !strings.HasPrefix(string(out), "config="+state+"\nstate="+state+"\n") {
+		t.Errorf("%s, %v", out, err)
+	}
+}

@@ -16,9 +16,10 @@ import (
 
 // ScheduleStatusScript prints a master's backup schedule status, or nothing if it has no
 // schedule. $1 is the configuration, $2 the state, $3 the timer, $4 its service.
+// dash's echo would expand the JSON's backslashes.
 const ScheduleStatusScript = `[ -e "$1" ] || exit 0
-echo "config=$(tr -d '\n' <"$1")"
-[ ! -e "$2" ] || echo "state=$(tr -d '\n' <"$2")"
+printf 'config=%s\n' "$(tr -d '\n' <"$1")"
+[ ! -e "$2" ] || printf 'state=%s\n' "$(tr -d '\n' <"$2")"
 echo "timer=$(systemctl show --property ActiveState --value "$3")"
 echo "result=$(systemctl show --property Result --value "$4")"
 `
@@ -68,7 +69,7 @@ func (c *evaluation) backups() {
 	var since time.Time
 	var without []string
 	for _, h := range st.Hosts {
-		if h.Role != inventory.RoleControlPlane || h.SSH != OK {
+		if h.Role != inventory.RoleControlPlane || h.SSH != OK || h.Schedule == nil && len(h.Unchecked) > 0 {
 			continue
 		}
 		s := h.Schedule

@@ -1,3 +1,4 @@
+# shellcheck shell=sh
 # Runs a command if the host's epoch is still the caller's: $1 "work" or "fed",
 # $2 the epoch, then the command. What works holds a shared lock to its end, so
 # that a new holder waits for it. What is fed by its operator could wait for a
@@ -11,7 +12,7 @@ exec 8>>"$d/work"
 flock -s -w 60 8 || exit 1
 read -r now <"$d/epoch"
 if [ "$now" != "$mine" ]; then
-	echo "ha-install-fenced $(cat "$d/by")" >&2
+	printf '%s\n' "ha-install-fenced $(cat "$d/by")" >&2
 	exit 46
 fi
 if [ "$how" = fed ]; then
