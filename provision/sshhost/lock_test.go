@@ -171,7 +171,7 @@ func TestFrozenHolderIsFenced(t *testing.T) {
 	sleeper.signal(t, syscall.SIGCONT)
 	said := sleeper.act(t)
 	for _, way := range []string{"told", "Run", "Run with input", "Upload", "MoveAside", "Step"} {
-		if want := way + ": cp-1: another operation took over: two@laptop (ha-install apply x.yaml, pid 4711), started "; !strings.HasPrefix(said[way], want) {
+		if want := way + ": cp-1: another operation took over: two@laptop (ha-install apply clusters\\new.yaml, pid 4711), started "; !strings.HasPrefix(said[way], want) {
 			t.Errorf("%q, want %q", said[way], want)
 		}
 	}
