@@ -52,15 +52,19 @@ func (r backends) running(ctx context.Context, unit string, hosts ...inventory.H
 	})
 }
 
+func (r backends) readFacts(ctx context.Context) (map[string]node.HostFacts, error) {
+	return session.Gather(ctx, r.Session, r.Connected(r.balancers()), func(ctx context.Context, _ inventory.Host, h host.Host) (node.HostFacts, error) {
+		return node.ReadHostFacts(ctx, h)
+	})
+}
+
 // advertiseFormerVIP returns the running balancers that an interrupted change of the VIP has not reached. They
 // would ignore one with the inventory's VIP, and both would hold the addresses.
 func (r backends) advertiseFormerVIP(ctx context.Context) ([]string, error) {
 	if r.whole.Former() == nil {
 		return nil, nil
 	}
-	facts, err := session.Gather(ctx, r.Session, r.Connected(r.balancers()), func(ctx context.Context, _ inventory.Host, h host.Host) (node.HostFacts, error) {
-		return node.ReadHostFacts(ctx, h)
-	})
+	facts, err := r.readFacts(ctx)
 	if err != nil {
 		return nil, err
 	}

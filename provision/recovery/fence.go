@@ -39,7 +39,7 @@ func (rc *recovery) fenceOldCluster(r *restore.InPlace) []phase.Stage {
 		}
 	}
 	restored := backends{r.Kit, rc.fullInventory}
-	balancers := restored.balancersToUpdate()
+	balancers := balancer.NewcomersLast(restored.balancersToUpdate(), rc.balancerFacts)
 	return []phase.Stage{
 		phase.One(phase.Phase{Name: "lost", Gate: []phase.Check{stillLost, balancer.Unshared(r.Session, balancers)}}),
 		phase.InSequence(balancers, restored.dropLostBackends),

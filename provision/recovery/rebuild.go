@@ -62,6 +62,7 @@ func (rc *recovery) participates(ih inventory.Host) bool {
 // prepareRestore returns a restore for the remaining masters.
 func (rc *recovery) prepareRestore(ctx context.Context, from string) (*restore.InPlace, error) {
 	o := restore.Options{From: from, Expected: rc.Expected, Again: true, Backup: rc.Backup}
+	rc.balancerFacts, _ = backends{rc.Kit, rc.fullInventory}.readFacts(ctx) // they only decide an order
 	if rc.way == WayFinish {
 		return rc.restoreFromSource(etcddata.SourceOfNote(*rc.note), o), nil
 	}

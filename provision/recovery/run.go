@@ -39,6 +39,7 @@ type recovery struct {
 	Options
 	fullInventory *inventory.Cluster // includes unreachable hosts
 	seen          map[string]state.Master
+	balancerFacts map[string]node.HostFacts
 	outside       []string // workers that are no Nodes
 	verdict       quorum.Verdict
 	facts         recoverFacts
