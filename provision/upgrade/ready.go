@@ -11,16 +11,20 @@ import (
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
+	"github.com/ha-install/ha-install/inventory"
 	"github.com/ha-install/ha-install/provision/balancer"
 	"github.com/ha-install/ha-install/provision/clusterdns"
 	"github.com/ha-install/ha-install/provision/failure"
 	"github.com/ha-install/ha-install/provision/gate"
+	"github.com/ha-install/ha-install/provision/host"
+	"github.com/ha-install/ha-install/provision/internal/gatekeeper"
 	"github.com/ha-install/ha-install/provision/kube"
 	"github.com/ha-install/ha-install/provision/node"
 	"github.com/ha-install/ha-install/provision/phase"
 	"github.com/ha-install/ha-install/provision/podnetwork"
 	"github.com/ha-install/ha-install/provision/quorum"
 	"github.com/ha-install/ha-install/provision/release"
+	"github.com/ha-install/ha-install/provision/system"
 	"github.com/ha-install/ha-install/templates/kubeadm"
 	"github.com/ha-install/ha-install/templates/timing"
 )
@@ -32,6 +36,7 @@ func (u *clusterUpgrade) ready() phase.Phase {
 		u.immutableSettingsMatch(),
 		u.sameOverlay(),
 		balancer.PreparedForFailover(u.Session),
+		u.balancersRun(),
 		u.configAgrees(),
 		u.componentsAgree(),
 		u.mastersAgree(),
@@ -249,5 +254,23 @@ func (u *clusterUpgrade) dnsUpgradable() phase.Check {
 			return phase.Final(&failure.ConflictError{What: o.What, Why: o.Why, Run: o.Run})
 		}
 		return nil
+	}}
+}
+
+// balancersRun refuses before any change, because no master can be drained without them.
+func (u *clusterUpgrade) balancersRun() phase.Check {
+	return phase.Check{Name: "the balancers", Run: func(ctx context.Context) error {
+		stopped, err := u.Where(ctx, u.Remaining(u.Cluster.Balancers()), func(ctx context.Context, _ inventory.Host, h host.Host) (bool, error) {
+			runs, err := system.UnitActive(ctx, h, "haproxy")
+			return !runs, err
+		})
+		if err != nil || len(stopped) == 0 {
+			return err
+		}
+		run := "set spec.kubernetes.version to " + u.nodes[u.order[0].Name].kubelet + ", and run ha-install apply INVENTORY; then upgrade again"
+		if u.Admission().Has(gatekeeper.Upgrade) { // apply would refuse
+			run = "there as root: systemctl start haproxy keepalived; then the same command again"
+		}
+		return phase.Final(&failure.ConflictError{What: "HAProxy does not run on " + strings.Join(stopped, ", "), Why: "each master leaves every balancer for its restart", Run: run})
 	}}
 }

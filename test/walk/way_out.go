@@ -164,6 +164,9 @@ func (o *Operator) follow(line string) string {
 	}
 	if v := runningVersion.FindStringSubmatch(run); v != nil && (o.lacksMaster() || strings.HasPrefix(run, v[0])) {
 		o.Edit(func(c *inventory.Cluster) { c.Spec.Kubernetes.Version = v[1] })
+		if strings.HasPrefix(line, "ha-install upgrade") {
+			return NextAfter(err.Error())
+		}
 		return line
 	}
 	if strings.HasPrefix(run, "ha-install inventory") {

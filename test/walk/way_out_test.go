@@ -213,6 +213,16 @@ func TestStatusNamesAWayOut(t *testing.T) {
 		{"when a reset has only stopped a worker's kubelet", threeMasters, func(_ *testing.T, o *Operator) {
 			o.runOnHost("w-1", "systemctl stop kubelet")
 		}},
+		{"for a stopped balancer and an inventory with a newer release", threeMasters, func(_ *testing.T, o *Operator) {
+			o.runOnHost("lb-2", "systemctl stop haproxy keepalived")
+			o.toWantedVersion()
+			o.refuses("upgrade INVENTORY", o.Current(), "HAProxy does not run on lb-2")
+		}},
+		{"when quorum is lost after a balancer has moved", threeMasters, func(_ *testing.T, o *Operator) {
+			o.PowerOff("cp-1")
+			o.PowerOff("cp-3")
+			o.Renumber("lb-1")
+		}},
 		{"when a host moves after an interrupted shutdown", threeMasters, func(_ *testing.T, o *Operator) {
 			o.killAfter("shutdown INVENTORY", "stop-api")
 			o.powerReturns(nil)
