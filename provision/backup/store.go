@@ -53,7 +53,7 @@ func (e *SpaceError) Error() string {
 	if e.Err == nil {
 		why = fmt.Sprintf("it needs %d MB, %d MB are free", mega(e.Needed), mega(e.Free))
 	}
-	return what + "\nwhy: " + why + "; earlier backups are unchanged\nrun: free some space there (ha-install backup prune --dry-run --keep 7 INVENTORY shows what it would remove), or name another directory for backups"
+	return what + "\nwhy: " + why + "; earlier backups are unchanged\nrun: free some space there. On a master, a lower spec.backup.keep does that; on your own machine, see ha-install backup prune --dry-run --keep 7 INVENTORY, or name another directory"
 }
 
 func (e *SpaceError) Unwrap() error { return e.Err }
