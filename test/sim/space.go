@@ -1,7 +1,6 @@
 package sim
 
 import (
-	"bytes"
 	"context"
 	"maps"
 	"net/http"
@@ -11,8 +10,6 @@ import (
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
-
-	"github.com/ha-install/ha-install/provision/kubehost"
 )
 
 // database holds the sizes of one member's database, in bytes.
@@ -155,8 +152,7 @@ func (s *etcdServer) Defragment(ctx context.Context, _ *pb.DefragmentRequest) (r
 		if _, voters := w.connectedVoters(); voters > 1 && w.leader() == m {
 			w.accuse("%s was defragmented while it led", m.name)
 		}
-		// Local balancers are never drained, even while they also serve a former VIP.
-		local := s.h.active(haproxyUnit) && (!s.h.keepalived() || bytes.Contains(s.h.Files[kubehost.KubeletConf].Content, []byte("//127.0.0.1:")))
+		local := s.h.active(haproxyUnit) && !s.h.keepalived() // such balancers are never drained
 		if s.h.apiUp() && !w.out(m.name) && !local && slices.ContainsFunc(w.sorted(), func(h *Host) bool { return h.active(haproxyUnit) }) {
 			w.accuse("%s was defragmented while balancers sent it clients", m.name)
 		}
