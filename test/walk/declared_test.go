@@ -10,6 +10,7 @@ import (
 
 	"github.com/ha-install/ha-install/inventory"
 	"github.com/ha-install/ha-install/provision/kubehost"
+	"github.com/ha-install/ha-install/provision/node"
 	"github.com/ha-install/ha-install/provision/status"
 	"github.com/ha-install/ha-install/templates"
 	"github.com/ha-install/ha-install/test/sim"
@@ -107,10 +108,10 @@ func TestDeclaredFilesBesideThoseOfOthers(t *testing.T) {
 		{"a worker without its config.yaml is not bare", threeMasters, func(t *testing.T, o *Operator) {
 			h := o.World.Host("w-1")
 			delete(h.Files, kubehost.KubeletConfig)
-			h.Put(sim.ProgramFile("runc"), 0o755, "another build")
-			if o.must("apply INVENTORY"); string(h.Files[sim.ProgramFile("runc")].Content) != "another build" {
-				t.Error("apply has replaced a program under running pods")
+			if facts, err := node.ReadHostFacts(t.Context(), o.connect().On("w-1")); err != nil || !facts.Node {
+				t.Errorf("it counts as no node, so apply would change it beside all bare hosts: %v", err)
 			}
+			o.must("apply INVENTORY")
 		}},
 		{"an edit is named, and stops no reboot", threeMasters, func(_ *testing.T, o *Operator) {
 			o.World.Host("w-1").Put("/etc/crictl.yaml", 0o644, "debug: true\n")
