@@ -105,3 +105,10 @@ func cgroupV1() bool {
 	_, err := os.Stat("/sys/fs/cgroup/cgroup.controllers")
 	return err != nil
 }
+
+const (
+	// NextVersion is the first release of the minor after the tested ones.
+	NextVersion = "v1.38.0"
+	// NextSource is what the lab compiles under that name, because ha-install refuses pre-releases.
+	NextSource = "v1.38.0-rc.0"
+)

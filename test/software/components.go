@@ -3,6 +3,8 @@ package main
 import (
 	"path"
 	"strings"
+
+	"github.com/ha-install/ha-install/test/lab"
 )
 
 // component is a set of commands that one module builds.
@@ -23,6 +25,14 @@ type component struct {
 	cgoTags  string // if set, it is linked statically with C libraries
 	// says is a command line of the result that must print version.
 	says string
+}
+
+// moduleVersion is the source that is compiled.
+func (c component) moduleVersion() string {
+	if c.name == "kubernetes" && c.version == lab.NextVersion {
+		return lab.NextSource
+	}
+	return c.version
 }
 
 // names are the files that a build gives.

@@ -155,7 +155,7 @@ const compilersMemory = "400"
 func (w *workshop) goCommand(ctx context.Context, c component, dir string, arguments ...string) *exec.Cmd {
 	cmd := exec.CommandContext(ctx, "go", arguments...)
 	cmd.Dir = dir
-	cmd.Env = append(os.Environ(), "CGO_ENABLED=0", "GOOS=linux", "GOARCH="+w.arch, "GOWORK=off", "GOFLAGS=", "GOGC="+compilersMemory)
+	cmd.Env = append(os.Environ(), "CGO_ENABLED=0", "GOOS=linux", "GOARCH="+w.arch, "GOWORK=off", "GOTOOLCHAIN=auto", "GOFLAGS=", "GOGC="+compilersMemory)
 	if c.cgoTags != "" {
 		cmd.Env = slices.Concat(cmd.Env, []string{"CGO_ENABLED=1"}, w.crossCompiler())
 	}
@@ -181,7 +181,7 @@ func (w *workshop) source(c component) string {
 // component's directory but tests.
 func (w *workshop) key(c component) (string, error) {
 	h := sha256.New()
-	fmt.Fprintln(h, runtime.Version(), w.arch, c.version, c.packages, c.rename, c.ldflags())
+	fmt.Fprintln(h, runtime.Version(), w.arch, c.moduleVersion(), c.packages, c.rename, c.ldflags())
 	err := filepath.WalkDir(w.source(c), func(path string, d fs.DirEntry, err error) error {
 		if errors.Is(err, fs.ErrNotExist) && len(c.modules) > 0 {
 			return nil

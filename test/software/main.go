@@ -33,7 +33,7 @@ import (
 
 func main() {
 	var versions, distributions names
-	flag.Var(&versions, "k8s", "a Kubernetes release, newest, or first-patch (of the lab's minor); may be given several times")
+	flag.Var(&versions, "k8s", "a Kubernetes release, newest, next (the minor after the tested ones), or first-patch (of the lab's minor); may be given several times")
 	flag.Var(&distributions, "distribution", "release whose packages are published (\"trixie\"), or a file of its apt sources; may be given several times (default: this machine's)")
 	tested := flag.Int("tested", 1, "how many of the newest tested releases to add")
 	conformance := flag.Bool("conformance", false, "build only Kubernetes' conformance suite and its images, for the lab's release")
@@ -123,6 +123,8 @@ func resolve(ctx context.Context, version string) (string, error) {
 	switch version {
 	case "first-patch":
 		return fmt.Sprintf("v1.%d.1", inventory.NewestTestedMinor()), nil
+	case "next":
+		return lab.NextVersion, nil
 	case "newest":
 		all, err := releasesOf(ctx, kubernetesModule)
 		if err != nil {

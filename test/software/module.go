@@ -3,6 +3,7 @@ package main
 import (
 	"context"
 	"fmt"
+	"go/version"
 	"os"
 	"path/filepath"
 	"regexp"
@@ -13,8 +14,12 @@ import (
 var (
 	requirement = regexp.MustCompile(`(?m)^\t(\S+ v\S+)`)
 	// Kubernetes requires its staging modules at a version that does not exist.
-	staging = regexp.MustCompile(`(?m)^\t(k8s\.io/\S+) v0\.0\.0( //.*)?$`)
+	staging  = regexp.MustCompile(`(?m)^\t(k8s\.io/\S+) v0\.0\.0( //.*)?$`)
+	language = regexp.MustCompile(`(?m)^go (1\.\d+)`)
 )
+
+// newerToolchain compiles the components that need a newer Go than ours.
+const newerToolchain = "go1.27.3"
 
 // generateModule writes the component's go.mod into dir. The go command picks the same
 // dependencies each time, and checks them against the checksum database.
@@ -23,7 +28,7 @@ func (w *workshop) generateModule(ctx context.Context, c component, dir string) 
 	if err != nil {
 		return err
 	}
-	file, err := output(ctx, os.TempDir(), "go", "list", "-m", "-f", "{{.GoMod}}", c.modules[0]+"@"+c.version)
+	file, err := output(ctx, os.TempDir(), "go", "list", "-m", "-f", "{{.GoMod}}", c.modules[0]+"@"+c.moduleVersion())
 	if err != nil {
 		return err
 	}
@@ -51,13 +56,17 @@ func goMod(c component, ours, theirs string) string {
 	}
 	required = slices.DeleteFunc(required, func(line string) bool { return strings.HasPrefix(line, kubernetesModule+" ") })
 	for _, module := range c.modules {
-		required = append(required, module+" "+c.version)
+		required = append(required, module+" "+c.moduleVersion())
 	}
 	var text strings.Builder
-	text.WriteString("module lab\n\ngo 1.26.0\n\n")
+	if needs := language.FindStringSubmatch(theirs); needs != nil && version.Compare("go"+needs[1], "go1.26") > 0 {
+		fmt.Fprintf(&text, "module lab\n\ngo %s.0\ntoolchain %s\n\n", needs[1], newerToolchain)
+	} else {
+		text.WriteString("module lab\n\ngo 1.26.0\n\n")
+	}
 	for _, m := range staging.FindAllStringSubmatch(theirs, -1) {
 		fmt.Fprintf(&text, "exclude %s v0.0.0\n", m[1])
-		required = append(required, m[1]+" v0"+strings.TrimPrefix(c.version, "v1"))
+		required = append(required, m[1]+" v0"+strings.TrimPrefix(c.moduleVersion(), "v1"))
 	}
 	for _, line := range required {
 		fmt.Fprintln(&text, "require", line)
