@@ -54,15 +54,27 @@ func Drain(ctx context.Context, s *session.Session, ih inventory.Host, lost ...s
 	if err != nil {
 		return fmt.Errorf("did not drain %s: %w\nrun: ha-install status INVENTORY shows what each balancer sees; bring back what is down there, and run the same command again", ih.Name, err)
 	}
-	return s.Each(ctx, s.Cluster.Balancers(), func(ctx context.Context, _ inventory.Host, h host.Host) error {
+	former := formerViews(ctx, s)
+	maps.DeleteFunc(former, func(at string, v haproxy.View) bool {
+		return haproxy.MayDrain(map[string]haproxy.View{at: v.Without(lost...)}, ih.Name) != nil
+	})
+	return s.Each(ctx, balancersOf(s.Cluster, ih, former), func(ctx context.Context, _ inventory.Host, h host.Host) error {
 		return APIServerBackend.Drain(ctx, h, ih.Name, timing.DrainExpiry)
 	})
 }
 
 // Enable ends a master's drain on all balancers. Traffic returns once health checks pass.
 func Enable(ctx context.Context, s *session.Session, ih inventory.Host) error {
-	return s.Each(ctx, s.Cluster.Balancers(), func(ctx context.Context, _ inventory.Host, h host.Host) error {
+	return s.Each(ctx, balancersOf(s.Cluster, ih, formerViews(ctx, s)), func(ctx context.Context, _ inventory.Host, h host.Host) error {
 		return APIServerBackend.Enable(ctx, h, ih.Name)
+	})
+}
+
+// balancersOf returns the cluster's balancers, and those of the former ones that know a master.
+func balancersOf(c *inventory.Cluster, master inventory.Host, former map[string]haproxy.View) []inventory.Host {
+	return slices.DeleteFunc(slices.Clone(c.Spec.Hosts), func(ih inventory.Host) bool {
+		_, known := former[ih.Name].Server(master.Name)
+		return !known && !c.Balances(ih)
 	})
 }
 
@@ -75,12 +87,13 @@ func backendViews(ctx context.Context, s *session.Session) (map[string]haproxy.V
 
 // drainedMasters returns the masters that are administratively out of rotation on any balancer.
 func drainedMasters(ctx context.Context, s *session.Session, masters []inventory.Host) ([]inventory.Host, error) {
-	if s.Cluster.BalancesLocally() { // those are never drained
-		return nil, nil
-	}
-	views, err := backendViews(ctx, s)
-	if err != nil {
-		return nil, err
+	views := formerViews(ctx, s)
+	if !s.Cluster.BalancesLocally() { // those are never drained
+		current, err := backendViews(ctx, s)
+		if err != nil {
+			return nil, err
+		}
+		maps.Copy(views, current)
 	}
 	return slices.DeleteFunc(s.Remaining(masters), func(ih inventory.Host) bool {
 		for _, v := range views {
@@ -108,7 +121,7 @@ func ReadmitAfter(k *node.Kit, ih inventory.Host, draining ...string) phase.Phas
 		leaves := slices.ContainsFunc(draining, func(name string) bool {
 			return slices.Contains(pending, phase.Phase{Name: name, Host: ih.Name}.ID())
 		})
-		if k.Established && leaves && k.Outage() == nil && len(k.Cluster.Balancers()) > 0 {
+		if k.Established && leaves && k.Outage() == nil && balancerNames(k.Session) != "" {
 			return phase.ToChange, []phase.Change{explainReadmit(k.Session, ih)}, nil
 		}
 		return phase.AlreadyDone, nil, nil
@@ -162,7 +175,7 @@ func ReadmitMasters(s *session.Session, masters []inventory.Host) phase.Phase {
 
 // balancerNames returns the balancers' names, separated by commas.
 func balancerNames(s *session.Session) string {
-	return strings.Join(inventory.HostNames(s.Cluster.Balancers()), ", ")
+	return strings.Join(inventory.HostNames(slices.Concat(s.Cluster.Balancers(), formerVIPHosts(s.Cluster))), ", ")
 }
 
 func explainReadmit(s *session.Session, ih inventory.Host) phase.Change {
@@ -215,7 +228,7 @@ func ExplainDrain(s *session.Session, ih inventory.Host) []phase.Change {
 			Text: "IS DOWN until " + ih.Name + " is back; meanwhile kubectl fails, and no pod is scheduled or replaced",
 		})
 	}
-	if len(s.Cluster.Balancers()) == 0 {
+	if balancerNames(s) == "" {
 		return nil
 	}
 	return []phase.Change{{

@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"github.com/ha-install/ha-install/inventory"
+	"github.com/ha-install/ha-install/provision/haproxy"
 	"github.com/ha-install/ha-install/provision/host"
 	"github.com/ha-install/ha-install/provision/hostfiles"
 	"github.com/ha-install/ha-install/provision/node"
@@ -19,6 +20,23 @@ import (
 // formerHosts returns the hosts whose balancer is that of the former endpoint.
 func formerHosts(c *inventory.Cluster) []inventory.Host {
 	return slices.DeleteFunc(slices.Clone(c.Spec.Hosts), func(ih inventory.Host) bool { return c.BalancingOn(ih) == c })
+}
+
+// formerVIPHosts returns the hosts that share the VIP of the former endpoint, if the new one has none.
+func formerVIPHosts(c *inventory.Cluster) []inventory.Host {
+	return slices.DeleteFunc(formerHosts(c), func(ih inventory.Host) bool { return !c.Former().Balances(ih) })
+}
+
+// formerViews asks the balancers of a former VIP. They are on their way out, so one that does not
+// answer holds nothing up.
+func formerViews(ctx context.Context, s *session.Session) map[string]haproxy.View {
+	views := map[string]haproxy.View{}
+	for _, ih := range s.Connected(formerVIPHosts(s.Cluster)) {
+		if v, err := APIServerBackend.ReadState(ctx, s.On(ih.Name)); err == nil {
+			views[ih.Name] = v
+		}
+	}
+	return views
 }
 
 // updateFormer keeps the masters and the CA of the former endpoint's balancers right. It sets up no

@@ -64,6 +64,9 @@ func (r *rollingReboot) decide(ctx context.Context, k *node.Kit) ([]phase.Stage,
 	if err := r.begin(ctx); err != nil {
 		return nil, err
 	}
+	if err := r.requireBalancers(); err != nil {
+		return nil, err
+	}
 	if err := r.requireOutageAccepted(ctx); err != nil {
 		return nil, err
 	}

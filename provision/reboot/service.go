@@ -9,6 +9,7 @@ import (
 	"github.com/ha-install/ha-install/provision/balancer"
 	"github.com/ha-install/ha-install/provision/controlplane"
 	"github.com/ha-install/ha-install/provision/etcd"
+	"github.com/ha-install/ha-install/provision/failure"
 	"github.com/ha-install/ha-install/provision/internal/gatekeeper"
 	"github.com/ha-install/ha-install/provision/internal/hold"
 	"github.com/ha-install/ha-install/provision/phase"
@@ -38,6 +39,20 @@ func (r *rollingReboot) requireOutageAccepted(ctx context.Context) error {
 	// Scripts know this refusal as the quorum gate's.
 	few := controlplane.TooFewMasters("a reboot", 1)
 	return &quorum.Error{What: verb, Reason: few.What, Run: few.Run, Verdict: r.Etcd.Probe(ctx, etcd.Options{ReadOnly: true})}
+}
+
+// requireBalancers refuses a turn that would fail half way, at a balancer that cannot start.
+func (r *rollingReboot) requireBalancers() error {
+	for _, lb := range r.Cluster.Balancers() {
+		needed := slices.ContainsFunc(r.waiting(), func(ih inventory.Host) bool { return ih.Name == lb.Name || isMaster(ih) })
+		if f, surveyed := r.Facts[lb.Name]; needed && surveyed && f.Etcd && !f.Balances && !r.Admission().Has(gatekeeper.EndpointChange) {
+			return &failure.ConflictError{
+				What: lb.Name + " has no balancer, although the masters hold the VIP", Why: "its keepalived is not configured, as after an interrupted remove",
+				Run: "ha-install apply INVENTORY sets it up again; or finish the removal of " + lb.Name,
+			}
+		}
+	}
+	return nil
 }
 
 // hostTurn is what updates and reboots have in common: any daemon may stop, within the window.

@@ -71,7 +71,7 @@ func (r *rotation) requireWholeCluster() error {
 	}
 	if _, bare := r.SplitByInService(r.Cluster.Nodes()); len(bare) > 0 {
 		return &failure.ConflictError{
-			What: strings.Join(inventory.HostNames(bare), ", ") + " belong to no running cluster yet",
+			What: "these hosts belong to no running cluster yet: " + strings.Join(inventory.HostNames(bare), ", "),
 			Why:  "a rotation does not join hosts",
 			Run:  "ha-install apply INVENTORY, or remove them from the inventory",
 		}

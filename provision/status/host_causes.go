@@ -55,6 +55,9 @@ func (d hostDiagnosis) causes() []Cause {
 		return []Cause{d.bare()}
 	}
 	if was := d.h.nodeFacts.otherAddress; was != "" {
+		if d.h.files.NoNode && d.h.Role == inventory.RoleWorker { // it has no files that could move
+			return []Cause{d.cause("not-installed", "it has lost its files, and its Node still has the address "+was).fixedBy(applyCommand)}
+		}
 		return []Cause{d.cause(string(diagnose.AddressGone), "its Node has the address "+was+", and the inventory says "+d.h.address).fixedBy(gatekeeper.AddressesCommand)}
 	}
 	if strings.Contains(d.h.Kubelet+d.h.APIServer, host.TunnelsForbidden) {

@@ -110,7 +110,7 @@ func checkUpgradable(nodes []inventory.Host, facts map[string]node.HostFacts) er
 		return nil
 	}
 	return &failure.ConflictError{
-		What: fmt.Sprintf("%s belong to no running cluster yet", strings.Join(bare, ", ")),
+		What: "these hosts belong to no running cluster yet: " + strings.Join(bare, ", "),
 		Why:  "an upgrade does not create a cluster or join hosts",
 		Run:  "ha-install apply INVENTORY with the version that the cluster has now, then ha-install upgrade INVENTORY",
 	}

@@ -102,7 +102,8 @@ func (h *Host) start(argv []string, unit string) error {
 		return h.failure(argv, 5, "Unit "+unit+" not found")
 	}
 	u := h.unit(unit)
-	if !h.meetsConditions(unit) {
+	unconfigured := unit == "keepalived.service" && len(h.Files["/etc/keepalived/keepalived.conf"].Content) == 0 // a condition of Debian's unit
+	if unconfigured || !h.meetsConditions(unit) {
 		h.halt(unit)
 		return nil
 	}

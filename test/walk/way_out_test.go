@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"github.com/ha-install/ha-install/inventory"
+	"github.com/ha-install/ha-install/provision/kubehost"
 	"github.com/ha-install/ha-install/provision/layout"
 	"github.com/ha-install/ha-install/test/clusters"
 )
@@ -238,6 +239,26 @@ func TestStatusNamesAWayOut(t *testing.T) {
 		{"when apply meets a balancer at a new address", threeMasters, func(_ *testing.T, o *Operator) {
 			o.Renumber("lb-1")
 			o.must("apply INVENTORY")
+		}},
+		{"and no reboot begins after a remove has retired a balancer", Layouts[4], func(_ *testing.T, o *Operator) {
+			o.killAfter("remove INVENTORY cp-1", "cp-1: retire")
+			o.refuses("reboot INVENTORY", o.Current(), "cp-1 has no balancer")
+		}},
+		{"and a former VIP sends no clients to a blocked member", Layouts[3], func(_ *testing.T, o *Operator) {
+			o.Edit(func(c *inventory.Cluster) {
+				c.Spec.Endpoint, c.Spec.LoadBalancer = inventory.Endpoint{Host: "127.0.0.1", Port: 7500}, inventory.LoadBalancer{Mode: inventory.BalancerLocal}
+			})
+			o.must("migrate endpoint INVENTORY", "etcd defragment --all INVENTORY")
+		}},
+		{"when a worker moves after a reset has cleaned it", Layouts[6], func(_ *testing.T, o *Operator) {
+			for point := 1; o.World.Host("w-1").Files[kubehost.KubeletConf].Content != nil; point++ {
+				_ = o.Run("ha-install reset INVENTORY", o.Current(), Kill{Point: point}) // it is killed
+			}
+			o.Renumber("w-1")
+		}},
+		{"when a worker is reinstalled at a new address", threeMasters, func(_ *testing.T, o *Operator) {
+			o.Reinstall("w-1")
+			o.Renumber("w-1")
 		}},
 		{"and no master leaves while another has lost its files", fourMasters, func(_ *testing.T, o *Operator) {
 			o.Reinstall("cp-2")

@@ -195,7 +195,7 @@ func (m *move) requireAllJoined() error {
 	}
 	if _, bare := m.SplitByInService(m.Remaining(m.Cluster.Nodes())); len(bare) > 0 {
 		return &failure.ConflictError{
-			What: strings.Join(inventory.HostNames(bare), ", ") + " belong to no running cluster yet",
+			What: "these hosts belong to no running cluster yet: " + strings.Join(inventory.HostNames(bare), ", "),
 			Why:  "a change of the endpoint does not join nodes",
 			Run:  "remove them from the inventory for now; ha-install apply INVENTORY joins them afterwards",
 		}
