@@ -17,6 +17,7 @@ import (
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
+	"github.com/ha-install/ha-install/test/fakeclock"
 	"github.com/ha-install/ha-install/test/kubeapi"
 )
 
@@ -51,7 +52,8 @@ func setBudget(api *kubeapi.Server, name, app string, allowed, healthy, desired,
 
 func newShop(t *testing.T) (*kubeapi.Server, *Client) {
 	t.Helper()
-	api, client := newAPI(t)
+	api := kubeapi.New()
+	client := &Client{Interface: api.Clientset()} // without a socket, for the fake clock
 	api.Set("namespaces", "", "shop", kubeapi.Object{})
 	return api, client
 }
@@ -120,140 +122,146 @@ func TestDrainRefusesToLosePods(t *testing.T) {
 		{"a DaemonSet that is gone", orphan, "shop/logs-1 : its DaemonSet logs is gone, and no controller would recreate it"},
 	} {
 		t.Run(row.name, func(t *testing.T) {
-			t.Parallel()
-			api, client := newShop(t)
-			setPod(api, "web-1", "w-1", "ReplicaSet/web")
-			row.set(api)
-			began := time.Now()
-			err := client.Drain(within(t, 10*time.Second), "w-1", DrainOptions{Timeout: 5 * time.Second})
-			wantDrainError(t, err, row.want)
-			if names := api.Names("pods"); len(names) != 2 || time.Since(began) > 3*time.Second {
-				t.Errorf("left %q after %s: want an immediate refusal without evictions", names, time.Since(began))
-			}
-			if err := client.Drain(within(t, 10*time.Second), "w-1", DrainOptions{Timeout: 5 * time.Second, Force: true}); err != nil {
-				t.Error(err)
-			}
-			if names := api.Names("pods"); len(names) != 0 {
-				t.Errorf("forced, left %q", names)
-			}
+			fakeclock.Run(t, func(t *testing.T) {
+				api, client := newShop(t)
+				setPod(api, "web-1", "w-1", "ReplicaSet/web")
+				row.set(api)
+				began := time.Now()
+				err := client.Drain(within(t, 10*time.Second), "w-1", DrainOptions{Timeout: 5 * time.Second})
+				wantDrainError(t, err, row.want)
+				if names := api.Names("pods"); len(names) != 2 || time.Since(began) > 3*time.Second {
+					t.Errorf("left %q after %s: want an immediate refusal without evictions", names, time.Since(began))
+				}
+				if err := client.Drain(within(t, 10*time.Second), "w-1", DrainOptions{Timeout: 5 * time.Second, Force: true}); err != nil {
+					t.Error(err)
+				}
+				if names := api.Names("pods"); len(names) != 0 {
+					t.Errorf("forced, left %q", names)
+				}
+			})
 		})
 	}
 }
 
 func TestDrainWaitsForTerminatingPods(t *testing.T) {
-	t.Parallel()
-	api, client := newShop(t)
-	setPod(api, "one", "w-1", "", func(p *corev1.Pod) { p.Finalizers = []string{"example.com/slow"} })
-	api.Set("pods", "shop", "one", api.Get("pods", "shop", "one"))
-	if err := client.CoreV1().Pods("shop").Delete(t.Context(), "one", metav1.DeleteOptions{}); err != nil {
-		t.Fatal(err)
-	}
-	err := client.Drain(within(t, 10*time.Second), "w-1", DrainOptions{Timeout: 1500 * time.Millisecond})
-	wantDrainError(t, err, "shop/one : is still terminating")
-	setPod(api, "web-1", "w-2", "ReplicaSet/web", func(p *corev1.Pod) { p.Finalizers = []string{"example.com/slow"} })
-	err = client.Drain(within(t, 10*time.Second), "w-2", DrainOptions{Timeout: 1500 * time.Millisecond})
-	var late *DrainError // evicted in the first round, terminating in the second
-	if !errors.As(err, &late) || len(late.Pods) != 1 || late.Pods[0].Why != "is still terminating" {
-		t.Errorf("evicted and terminating: %v", err)
-	}
-	gone := time.AfterFunc(500*time.Millisecond, func() { api.Remove("pods", "shop", "one") })
-	defer gone.Stop()
-	var said []string
-	if err := client.Drain(within(t, 10*time.Second), "w-1", DrainOptions{Timeout: 5 * time.Second, Say: lines(&said)}); err != nil {
-		t.Error(err)
-	}
-	if !slices.Equal(said, []string{"shop/one is gone"}) {
-		t.Errorf("said %q", said)
-	}
+	fakeclock.Run(t, func(t *testing.T) {
+		api, client := newShop(t)
+		setPod(api, "one", "w-1", "", func(p *corev1.Pod) { p.Finalizers = []string{"example.com/slow"} })
+		api.Set("pods", "shop", "one", api.Get("pods", "shop", "one"))
+		if err := client.CoreV1().Pods("shop").Delete(t.Context(), "one", metav1.DeleteOptions{}); err != nil {
+			t.Fatal(err)
+		}
+		err := client.Drain(within(t, 10*time.Second), "w-1", DrainOptions{Timeout: 1500 * time.Millisecond})
+		wantDrainError(t, err, "shop/one : is still terminating")
+		setPod(api, "web-1", "w-2", "ReplicaSet/web", func(p *corev1.Pod) { p.Finalizers = []string{"example.com/slow"} })
+		err = client.Drain(within(t, 10*time.Second), "w-2", DrainOptions{Timeout: 1500 * time.Millisecond})
+		var late *DrainError // evicted in the first round, terminating in the second
+		if !errors.As(err, &late) || len(late.Pods) != 1 || late.Pods[0].Why != "is still terminating" {
+			t.Errorf("evicted and terminating: %v", err)
+		}
+		gone := time.AfterFunc(500*time.Millisecond, func() { api.Remove("pods", "shop", "one") })
+		defer gone.Stop()
+		var said []string
+		if err := client.Drain(within(t, 10*time.Second), "w-1", DrainOptions{Timeout: 5 * time.Second, Say: lines(&said)}); err != nil {
+			t.Error(err)
+		}
+		if !slices.Equal(said, []string{"shop/one is gone"}) {
+			t.Errorf("said %q", said)
+		}
+	})
 }
 
 const webNeeds2 = "the disruption budget web needs 2 healthy pods and has 2 currently"
 
 func TestDrainWaitsForABudget(t *testing.T) {
-	t.Parallel()
-	api, client := newShop(t)
-	setPod(api, "web-1", "w-1", "ReplicaSet/web")
-	setPod(api, "web-2", "w-1", "ReplicaSet/web")
-	setPod(api, "other-1", "w-1", "ReplicaSet/other")
-	setBudget(api, "web", "web", 0, 2, 2, 2)
-	setBudget(api, "stranger", "elsewhere", 0, 0, 0, 0)
-	var said []string
-	o := DrainOptions{Timeout: 2500 * time.Millisecond, Say: lines(&said)}
-	err := client.Drain(within(t, 10*time.Second), "w-1", o)
-	wantDrainError(t, err, "shop/web-1 web: "+webNeeds2, "shop/web-2 web: "+webNeeds2)
-	if names := api.Names("pods"); len(names) != 2 {
-		t.Errorf("left %q: pods without a budget must be evicted", names)
-	}
-	held := slices.DeleteFunc(said, func(s string) bool { return !strings.Contains(s, "held back") })
-	if want := []string{"shop/web-1 is held back: " + webNeeds2, "shop/web-2 is held back: " + webNeeds2}; !slices.Equal(held, want) {
-		t.Errorf("said %q, want each once", held)
-	}
-
-	said = nil
-	o.Timeout = 8 * time.Second
-	o.Say = func(text string) {
-		said = append(said, text)
-		switch { // one after the other, as the replacements become ready
-		case strings.HasPrefix(text, "shop/web-2 is held back"), strings.Contains(text, "is gone"):
-			setBudget(api, "web", "web", 1, 3, 2, 3)
+	fakeclock.Run(t, func(t *testing.T) {
+		api, client := newShop(t)
+		setPod(api, "web-1", "w-1", "ReplicaSet/web")
+		setPod(api, "web-2", "w-1", "ReplicaSet/web")
+		setPod(api, "other-1", "w-1", "ReplicaSet/other")
+		setBudget(api, "web", "web", 0, 2, 2, 2)
+		setBudget(api, "stranger", "elsewhere", 0, 0, 0, 0)
+		var said []string
+		o := DrainOptions{Timeout: 2500 * time.Millisecond, Say: lines(&said)}
+		err := client.Drain(within(t, 10*time.Second), "w-1", o)
+		wantDrainError(t, err, "shop/web-1 web: "+webNeeds2, "shop/web-2 web: "+webNeeds2)
+		if names := api.Names("pods"); len(names) != 2 {
+			t.Errorf("left %q: pods without a budget must be evicted", names)
 		}
-	}
-	if err := client.Drain(within(t, 10*time.Second), "w-1", o); err != nil {
-		t.Errorf("%v; said %q", err, said)
-	}
-	if names := api.Names("pods"); len(names) != 0 {
-		t.Errorf("left %q", names)
-	}
+		held := slices.DeleteFunc(said, func(s string) bool { return !strings.Contains(s, "held back") })
+		if want := []string{"shop/web-1 is held back: " + webNeeds2, "shop/web-2 is held back: " + webNeeds2}; !slices.Equal(held, want) {
+			t.Errorf("said %q, want each once", held)
+		}
+
+		said = nil
+		o.Timeout = 8 * time.Second
+		o.Say = func(text string) {
+			said = append(said, text)
+			switch { // one after the other, as the replacements become ready
+			case strings.HasPrefix(text, "shop/web-2 is held back"), strings.Contains(text, "is gone"):
+				setBudget(api, "web", "web", 1, 3, 2, 3)
+			}
+		}
+		if err := client.Drain(within(t, 10*time.Second), "w-1", o); err != nil {
+			t.Errorf("%v; said %q", err, said)
+		}
+		if names := api.Names("pods"); len(names) != 0 {
+			t.Errorf("left %q", names)
+		}
+	})
 }
 
 func TestDrainNamesEveryBudgetOfAPod(t *testing.T) {
-	t.Parallel()
-	api, client := newShop(t)
-	setPod(api, "web-1", "w-1", "ReplicaSet/web")
-	setBudget(api, "b", "web", 1, 2, 1, 2)
-	setBudget(api, "a", "web", 1, 2, 1, 2)
-	err := client.Drain(within(t, 10*time.Second), "w-1", DrainOptions{Timeout: 1500 * time.Millisecond})
-	wantDrainError(t, err, "shop/web-1 a, b: This pod has more than one PodDisruptionBudget, which the eviction subresource does not support.")
+	fakeclock.Run(t, func(t *testing.T) {
+		api, client := newShop(t)
+		setPod(api, "web-1", "w-1", "ReplicaSet/web")
+		setBudget(api, "b", "web", 1, 2, 1, 2)
+		setBudget(api, "a", "web", 1, 2, 1, 2)
+		err := client.Drain(within(t, 10*time.Second), "w-1", DrainOptions{Timeout: 1500 * time.Millisecond})
+		wantDrainError(t, err, "shop/web-1 a, b: This pod has more than one PodDisruptionBudget, which the eviction subresource does not support.")
+	})
 }
 
 func TestDrainEndsWithItsContext(t *testing.T) {
-	t.Parallel()
-	api, client := newShop(t)
-	setPod(api, "web-1", "w-1", "ReplicaSet/web")
-	setBudget(api, "web", "web", 0, 2, 2, 2)
-	ctx, cancel := context.WithCancelCause(within(t, 10*time.Second))
-	why := errors.New("the operator has stopped it")
-	var at time.Time
-	err := client.Drain(ctx, "w-1", DrainOptions{Say: func(string) {
-		time.AfterFunc(200*time.Millisecond, func() { at = time.Now(); cancel(why) }) // between two rounds
-	}})
-	var drain *DrainError
-	if took := time.Since(at); !errors.Is(err, why) || errors.As(err, &drain) || took > 300*time.Millisecond {
-		t.Errorf("ended %s after its context with %v", took, err)
-	}
+	fakeclock.Run(t, func(t *testing.T) {
+		api, client := newShop(t)
+		setPod(api, "web-1", "w-1", "ReplicaSet/web")
+		setBudget(api, "web", "web", 0, 2, 2, 2)
+		ctx, cancel := context.WithCancelCause(within(t, 10*time.Second))
+		why := errors.New("the operator has stopped it")
+		var at time.Time
+		err := client.Drain(ctx, "w-1", DrainOptions{Say: func(string) {
+			time.AfterFunc(200*time.Millisecond, func() { at = time.Now(); cancel(why) }) // between two rounds
+		}})
+		var drain *DrainError
+		if took := time.Since(at); !errors.Is(err, why) || errors.As(err, &drain) || took > 300*time.Millisecond {
+			t.Errorf("ended %s after its context with %v", took, err)
+		}
+	})
 }
 
 func TestDrainIsNotFooledByPodsThatComeBack(t *testing.T) {
-	t.Parallel()
-	api, client := newShop(t)
-	anywhere := func(p *corev1.Pod) { p.Spec.Tolerations = []corev1.Toleration{{Operator: corev1.TolerationOpExists}} }
-	setPod(api, "agent-1", "w-1", "ReplicaSet/agent", anywhere)
-	setPod(api, "web-1", "w-1", "ReplicaSet/web")
-	api.React = func(verb, resource, _, name string) {
-		switch {
-		case verb != http.MethodDelete:
-		case name == "agent-1": // the scheduler puts it back: it tolerates the cordon
-			setPod(api, "agent-2", "w-1", "ReplicaSet/agent", anywhere)
-		case name == "web-1": // the scheduler had not heard of the cordon yet
-			setPod(api, "web-2", "w-1", "ReplicaSet/web")
+	fakeclock.Run(t, func(t *testing.T) {
+		api, client := newShop(t)
+		anywhere := func(p *corev1.Pod) { p.Spec.Tolerations = []corev1.Toleration{{Operator: corev1.TolerationOpExists}} }
+		setPod(api, "agent-1", "w-1", "ReplicaSet/agent", anywhere)
+		setPod(api, "web-1", "w-1", "ReplicaSet/web")
+		api.React = func(verb, resource, _, name string) {
+			switch {
+			case verb != http.MethodDelete:
+			case name == "agent-1": // the scheduler puts it back: it tolerates the cordon
+				setPod(api, "agent-2", "w-1", "ReplicaSet/agent", anywhere)
+			case name == "web-1": // the scheduler had not heard of the cordon yet
+				setPod(api, "web-2", "w-1", "ReplicaSet/web")
+			}
 		}
-	}
-	if err := client.Drain(within(t, 10*time.Second), "w-1", DrainOptions{Timeout: 6 * time.Second}); err != nil {
-		t.Fatal(err)
-	}
-	if names := api.Names("pods"); !slices.Equal(names, []string{"shop/agent-2"}) {
-		t.Errorf("left %q", names)
-	}
+		if err := client.Drain(within(t, 10*time.Second), "w-1", DrainOptions{Timeout: 6 * time.Second}); err != nil {
+			t.Fatal(err)
+		}
+		if names := api.Names("pods"); !slices.Equal(names, []string{"shop/agent-2"}) {
+			t.Errorf("left %q", names)
+		}
+	})
 }
 
 func TestToleratesCordon(t *testing.T) {
@@ -287,34 +295,37 @@ func TestEvictionSparesANewPodOfTheSameName(t *testing.T) {
 }
 
 func TestDrainOfARunThatLostItsLock(t *testing.T) {
-	t.Parallel()
-	lost := errors.New("the lock is another's")
-	api, client := newGuardedAPI(t, func(context.Context) error { return lost })
-	setPod(api, "web-1", "w-1", "ReplicaSet/web")
-	began := time.Now()
-	err := client.Drain(within(t, 10*time.Second), "w-1", DrainOptions{Timeout: 5 * time.Second})
-	if !errors.Is(err, lost) || len(api.Names("pods")) != 1 || time.Since(began) > time.Second {
-		t.Errorf("%v after %s, left %q", err, time.Since(began), api.Names("pods"))
-	}
+	fakeclock.Run(t, func(t *testing.T) {
+		lost := errors.New("the lock is another's")
+		api, client := newShop(t)
+		client.before = func(context.Context) error { return lost }
+		setPod(api, "web-1", "w-1", "ReplicaSet/web")
+		began := time.Now()
+		err := client.Drain(within(t, 10*time.Second), "w-1", DrainOptions{Timeout: 5 * time.Second})
+		if !errors.Is(err, lost) || len(api.Names("pods")) != 1 || time.Since(began) > time.Second {
+			t.Errorf("%v after %s, left %q", err, time.Since(began), api.Names("pods"))
+		}
+	})
 }
 
 func TestDrainOutlivesAnAPIServerThatFails(t *testing.T) {
-	t.Parallel()
-	api, client := newShop(t)
-	setPod(api, "web-1", "w-1", "ReplicaSet/web")
-	api.Fail("GET pods", http.StatusServiceUnavailable)
-	api.Fail("POST pods/eviction", http.StatusInternalServerError)
-	var said []string
-	if err := client.Drain(within(t, 10*time.Second), "w-1", DrainOptions{Timeout: 6 * time.Second, Say: lines(&said)}); err != nil {
-		t.Fatal(err)
-	}
-	if len(said) != 2 || said[0] != "shop/web-1 is held back: made to fail" || len(api.Names("pods")) != 0 {
-		t.Errorf("said %q, left %q", said, api.Names("pods"))
-	}
-	api.Fail("GET pods", http.StatusForbidden)
-	if err := client.Drain(within(t, 10*time.Second), "w-1", DrainOptions{Timeout: 5 * time.Second}); !apierrors.IsForbidden(err) {
-		t.Errorf("without permission: %v", err)
-	}
+	fakeclock.Run(t, func(t *testing.T) {
+		api, client := newShop(t)
+		setPod(api, "web-1", "w-1", "ReplicaSet/web")
+		api.Fail("GET pods", http.StatusServiceUnavailable)
+		api.Fail("POST pods/eviction", http.StatusInternalServerError)
+		var said []string
+		if err := client.Drain(within(t, 10*time.Second), "w-1", DrainOptions{Timeout: 6 * time.Second, Say: lines(&said)}); err != nil {
+			t.Fatal(err)
+		}
+		if len(said) != 2 || said[0] != "shop/web-1 is held back: made to fail" || len(api.Names("pods")) != 0 {
+			t.Errorf("said %q, left %q", said, api.Names("pods"))
+		}
+		api.Fail("GET pods", http.StatusForbidden)
+		if err := client.Drain(within(t, 10*time.Second), "w-1", DrainOptions{Timeout: 5 * time.Second}); !apierrors.IsForbidden(err) {
+			t.Errorf("without permission: %v", err)
+		}
+	})
 }
 
 // The pods are deleted, or replaced under the same name, just before their eviction.
@@ -335,16 +346,17 @@ func TestDrainIgnoresPodsThatAreAlreadyGone(t *testing.T) {
 }
 
 func TestDrainForgetsATransientError(t *testing.T) {
-	t.Parallel()
-	api, client := newShop(t)
-	setPod(api, "web-1", "w-1", "ReplicaSet/web")
-	setBudget(api, "web", "web", 0, 2, 2, 2)
-	api.Fail("GET pods", http.StatusServiceUnavailable)
-	err := client.Drain(within(t, 10*time.Second), "w-1", DrainOptions{Timeout: 2500 * time.Millisecond})
-	wantDrainError(t, err, "shop/web-1 web: "+webNeeds2)
-	if strings.Contains(err.Error(), "made to fail") {
-		t.Errorf("a transient error is reported: %v", err)
-	}
+	fakeclock.Run(t, func(t *testing.T) {
+		api, client := newShop(t)
+		setPod(api, "web-1", "w-1", "ReplicaSet/web")
+		setBudget(api, "web", "web", 0, 2, 2, 2)
+		api.Fail("GET pods", http.StatusServiceUnavailable)
+		err := client.Drain(within(t, 10*time.Second), "w-1", DrainOptions{Timeout: 2500 * time.Millisecond})
+		wantDrainError(t, err, "shop/web-1 web: "+webNeeds2)
+		if strings.Contains(err.Error(), "made to fail") {
+			t.Errorf("a transient error is reported: %v", err)
+		}
+	})
 }
 
 // A request that the drain's timeout cuts short is not an API failure.
@@ -370,20 +382,21 @@ func TestDrainTimeoutIsNotAnAPIFailure(t *testing.T) {
 }
 
 func TestDrainThatCannotListPods(t *testing.T) {
-	t.Parallel()
-	api, client := newShop(t)
-	setPod(api, "web-1", "w-1", "ReplicaSet/web")
-	seen := 0
-	client.before = func(context.Context) error { // called before each round
-		seen++
-		api.Fail("GET pods", http.StatusServiceUnavailable)
-		return nil
-	}
-	err := client.Drain(within(t, 10*time.Second), "w-1", DrainOptions{Timeout: 1500 * time.Millisecond})
-	wantDrainError(t, err)
-	if !apierrors.IsServiceUnavailable(err) && !strings.Contains(err.Error(), "made to fail") || seen < 2 {
-		t.Errorf("asked %d times: %v", seen, err)
-	}
+	fakeclock.Run(t, func(t *testing.T) {
+		api, client := newShop(t)
+		setPod(api, "web-1", "w-1", "ReplicaSet/web")
+		seen := 0
+		client.before = func(context.Context) error { // called before each round
+			seen++
+			api.Fail("GET pods", http.StatusServiceUnavailable)
+			return nil
+		}
+		err := client.Drain(within(t, 10*time.Second), "w-1", DrainOptions{Timeout: 1500 * time.Millisecond})
+		wantDrainError(t, err)
+		if !apierrors.IsServiceUnavailable(err) && !strings.Contains(err.Error(), "made to fail") || seen < 2 {
+			t.Errorf("asked %d times: %v", seen, err)
+		}
+	})
 }
 
 func TestDrainErrorSaysWhatToRun(t *testing.T) {
