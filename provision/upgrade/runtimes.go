@@ -15,8 +15,8 @@ import (
 )
 
 // From this minor on, the kubelet needs a runtime that reports its cgroup driver, which containerd 1
-// cannot. kubeadm 1.37 announces that in its ContainerRuntimeVersion check.
-const needsContainerd2Minor = 38
+// cannot. That was announced for 1.38, whose getCgroupDriverFromCRI still falls back.
+const needsContainerd2Minor = 39
 
 // runtimesFit refuses a release whose kubelet would not start on a host that keeps its own containerd.
 func (u *clusterUpgrade) runtimesFit() phase.Check {

@@ -16,6 +16,7 @@ import (
 
 	"github.com/ha-install/ha-install/inventory"
 	"github.com/ha-install/ha-install/templates"
+	"github.com/ha-install/ha-install/templates/fields"
 	"github.com/ha-install/ha-install/templates/timing"
 )
 
@@ -166,22 +167,13 @@ func kubeletConfiguration(c *inventory.Cluster) (map[string]any, error) {
 		// A kubelet does not start with both kinds.
 		doc.ShutdownGracePeriod, doc.ShutdownGracePeriodCriticalPods = metav1.Duration{}, metav1.Duration{}
 	}
-	merged, err := mergeRaw("spec.kubeadm.kubeletConfiguration", doc, c.Spec.Kubeadm.KubeletConfiguration)
+	linked, newer := splitKubeletFields(c.Spec.Kubeadm.KubeletConfiguration)
+	merged, err := mergeRaw("spec.kubeadm.kubeletConfiguration", doc, linked)
+	merged = fields.Merge(merged, newer)
 	for _, field := range KubeletFieldsTooNew(c) {
 		delete(merged, field) // kubeadm would drop it, and it would seem unapplied forever
 	}
 	return merged, err
-}
-
-// KubeletFieldsTooNew returns the inventory's kubelet fields that take effect only from Kubernetes 1.36
-// on, if the cluster is older.
-func KubeletFieldsTooNew(c *inventory.Cluster) []string {
-	if release, err := templates.Release(c); err != nil || release.Minor() >= 36 {
-		return nil
-	}
-	return slices.DeleteFunc([]string{"memoryReservationPolicy", "tlsCurvePreferences"}, func(field string) bool {
-		return c.Spec.Kubeadm.KubeletConfiguration[field] == nil
-	})
 }
 
 func kubeProxyConfiguration(c *inventory.Cluster) (map[string]any, error) {

@@ -125,6 +125,10 @@ func stored(c *inventory.Cluster, group string) ([]byte, error) {
 
 // component returns the configuration that kubeadm derives from documents for a group.
 func component(documents []byte, group string) ([]byte, error) {
+	documents, newer, err := cutNewerFields(documents)
+	if err != nil {
+		return nil, err
+	}
 	config, err := load(documents)
 	if err != nil {
 		return nil, err
@@ -132,6 +136,9 @@ func component(documents []byte, group string) ([]byte, error) {
 	document, err := config.ComponentConfigs[group].Marshal()
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w", group, err)
+	}
+	if group == KubeletGroup {
+		document = append(document, newer...)
 	}
 	return document, nil
 }

@@ -34,7 +34,7 @@ func (k *checker) kubelet() {
 	for _, name := range slices.Sorted(maps.Keys(doc.FeatureGates)) {
 		k.gate(kubeletField+"featureGates."+name, name, doc.FeatureGates[name])
 	}
-	for _, rule := range slices.Concat(kubeletRules(doc), resourceRules(doc), valueRules(doc), evictionRules(doc)) {
+	for _, rule := range slices.Concat(kubeletRules(doc), resourceRules(doc), valueRules(doc), evictionRules(doc), keyRules(k.cluster, doc)) {
 		if rule.broken {
 			k.refuseAt(kubeletField+rule.field, "the kubelet does not start with this", rule.hint)
 		}
@@ -43,7 +43,8 @@ func (k *checker) kubelet() {
 		k.refuseAt(kubeletField+"healthzPort", "the installer checks each kubelet at 127.0.0.1:10248", "remove it")
 	}
 	for _, field := range kubeadm.KubeletFieldsTooNew(k.cluster) {
-		k.warnAt(kubeletField+field, "a kubelet before Kubernetes 1.36 does not have this field", "it takes effect with the upgrade to 1.36")
+		since := fmt.Sprint("1.", kubeadm.KubeletFieldSince(field))
+		k.warnAt(kubeletField+field, "a kubelet before Kubernetes "+since+" does not have this field", "it takes effect with the upgrade to "+since)
 	}
 	if doc.ServerTLSBootstrap {
 		k.warnAt(kubeletField+"serverTLSBootstrap", "kubectl logs and exec fail until each kubelet's certificate request is approved",
@@ -81,6 +82,18 @@ func kubeletRules(d *kubeletv1beta1.KubeletConfiguration) []kubeletRule {
 		{"containerLogMaxSize", !isQuantity(cmp.Or(d.ContainerLogMaxSize, "0")), "want a quantity such as 50Mi"},
 		{"maxParallelImagePulls", ptr.Deref(d.MaxParallelImagePulls, 1) > 1 && ptr.Deref(d.SerializeImagePulls, false), "set serializeImagePulls: false"},
 	}
+}
+
+// keyRules read the inventory, because these fields are newer than the library's type.
+func keyRules(c *inventory.Cluster, d *kubeletv1beta1.KubeletConfiguration) (rules []kubeletRule) {
+	const client, server = "clientCertificateKeyAlgorithm", "serverCertificateKeyAlgorithm"
+	given := c.Spec.Kubeadm.KubeletConfiguration
+	for _, field := range []string{client, server} {
+		allowed := []string{"ECDSA-P256", "ECDSA-P384", "RSA-2048", "RSA-3072", "RSA-4096", "ML-DSA-44", "ML-DSA-65", "ML-DSA-87"}
+		rules = append(rules, kubeletRule{field, given[field] != nil && !slices.Contains(allowed, fmt.Sprint(given[field])), "want one of " + strings.Join(allowed, ", ")})
+	}
+	postQuantum := strings.HasPrefix(fmt.Sprint(given[server]), "ML-DSA")
+	return append(rules, kubeletRule{server, postQuantum && d.TLSMinVersion != "VersionTLS13", "set tlsMinVersion: VersionTLS13"})
 }
 
 var isQuantity = parses(resource.ParseQuantity)
