@@ -99,8 +99,11 @@ WORKFLOWS = log=$$(mktemp) && trap 'rm -f "$$log"' EXIT && \
 	if GOGC=400 GODEBUG=tlsmlkem=0 $(1) go test -vet=off -ldflags=-s -timeout 60m -parallel $$((4 * $$(nproc))) $(SIMULATED) -v >"$$log" 2>&1; then grep -E 'killed at|different calls|^ok' "$$log"; else grep -vE '^=== |^ *--- PASS|killed at [0-9]+ of|reading response body' "$$log"; exit 1; fi
 
 # A sample of the cut points, at low priority so that tests with real servers go first.
+# Each commit that changes the workflows gets another sample.
+HA_INSTALL_SAMPLE ?= $(shell git rev-parse --short=8 HEAD:provision 2>/dev/null)
 test-workflows:
-	@$(call WORKFLOWS,nice -n 15)
+	@echo "the kill points are those of HA_INSTALL_SAMPLE=$(HA_INSTALL_SAMPLE)"
+	@$(call WORKFLOWS,HA_INSTALL_SAMPLE=$(HA_INSTALL_SAMPLE) nice -n 15)
 
 test-everywhere: ## The same with every workflow killed at every point: minutes
 	@$(call WORKFLOWS,HA_INSTALL_EVERYWHERE=2)

@@ -232,8 +232,8 @@ func (f Workflow) Everywhere(t *testing.T) {
 			told += fmt.Sprintf("; %s: %d of %d", fault, struck[fault], n)
 		}
 	}
-	if t.Log(told); len(kills)+len(struck) == 0 && *callsFlag == "" {
-		t.Error("the workflow was neither killed, nor struck by a fault")
+	if t.Log(told); (len(points) < 2 || len(struck) == 0) && *callsFlag == "" {
+		t.Error("the workflow made no change to be killed after, or no fault has struck it")
 	}
 }
 

@@ -35,15 +35,16 @@ func Everywhere() (bool, int) {
 // FewPoints is the number of kill points tried without -everywhere.
 const FewPoints = 10
 
-// SamplePoints returns all with -everywhere, else FewPoints evenly spaced elements. It takes the middle
-// of each interval, because every undisturbed run already covers the first point.
+// SamplePoints returns all with -everywhere, else FewPoints evenly spaced elements. HA_INSTALL_SAMPLE,
+// which may be any text, chooses the place within each interval.
 func SamplePoints[T any](all []T) []T {
 	if everything, _ := Everywhere(); everything || len(all) <= FewPoints {
 		return all
 	}
-	few := make([]T, FewPoints)
+	few, places := make([]T, FewPoints), sha256.Sum256([]byte(os.Getenv("HA_INSTALL_SAMPLE")))
 	for i := range few {
-		few[i] = all[(2*i+1)*len(all)/(2*FewPoints)]
+		interval := all[i*len(all)/FewPoints : (i+1)*len(all)/FewPoints]
+		few[i] = interval[int(places[i])*len(interval)/256]
 	}
 	return few
 }

@@ -1,6 +1,7 @@
 package scenario_test
 
 import (
+	"fmt"
 	"slices"
 	"testing"
 
@@ -18,5 +19,26 @@ func TestASampleDoesNotDependOnTheOrderOfCalls(t *testing.T) {
 	spare := slices.IndexFunc(cuts, func(c sim.Cut) bool { return !slices.Contains(want, c) })
 	if got := scenario.Sample(slices.Delete(cuts, spare, spare+1), 3); len(want) != 3 || !slices.Equal(got, want) {
 		t.Errorf("another trace of the same run drew %v, want %v", got, want)
+	}
+}
+
+func TestSamplesReachEveryPointInTime(t *testing.T) {
+	t.Setenv("HA_INSTALL_EVERYWHERE", "")
+	all, tried := make([]int, 95), map[int]bool{}
+	for i := range all {
+		all[i] = i
+	}
+	for commit := range 100 {
+		t.Setenv("HA_INSTALL_SAMPLE", fmt.Sprint(commit))
+		few := SamplePoints(all)
+		if len(slices.Compact(slices.Clone(few))) != FewPoints || !slices.Equal(few, SamplePoints(all)) {
+			t.Fatalf("sample %d is %v, and then %v", commit, few, SamplePoints(all))
+		}
+		for _, point := range few {
+			tried[point] = true
+		}
+	}
+	if len(tried) != len(all) {
+		t.Errorf("100 samples have tried %d of %d points", len(tried), len(all))
 	}
 }
