@@ -10,7 +10,6 @@ LDFLAGS := -s -w -X $(MODULE)/cmd.Version=$(VERSION) -X $(MODULE)/cmd.commit=$(s
 RELEASED := 5ae2ec2c
 # Only code that is newer gets the newer linters.
 LINTED_SINCE := a6eb37d
-STATICCHECK := honnef.co/go/tools/cmd/staticcheck@v0.8.2
 export HA_INSTALL_CACHE ?= $(HOME)/.cache/ha-install
 # sudo's PATH lacks /usr/local/go/bin. test/go.sh may install Go in the cache.
 export PATH := $(HA_INSTALL_CACHE)/go/bin:$(PATH):/usr/local/go/bin:$(HA_INSTALL_CACHE)/helm/bin
@@ -64,15 +63,15 @@ test-release: go ## Release the last commit twice, compare, install and run it; 
 deps: go ## Install the packages that the tests and the lab use
 	@./test/deps.sh tests lab
 
-lint: go ## gofmt, go vet, staticcheck; golangci-lint and ShellCheck on new code; the released Go names
+.PHONY: lab-deps
+lab-deps: go
+	@./test/heartbeat.sh "installing the lab's packages" ./test/deps.sh lab
+
+lint: go ## gofmt, vet and staticcheck; more linters on new code; the workflows; the released Go names
 	@./test/deps.sh lint
 	@unformatted=$$(gofmt -l cmd inventory provision templates test); \
 	if [ -n "$$unformatted" ]; then echo "not gofmt-clean:"; echo "$$unformatted"; exit 1; fi
-	$(LESS_GC) go vet -tags e2e ./...
-	$(LESS_GC) go run $(STATICCHECK) -tags e2e ./...
-	$(LESS_GC) go vet -C $(VIEWERS) ./...
-	$(LESS_GC) go run -C $(VIEWERS) $(STATICCHECK) ./...
-	$(LESS_GC) ./test/lint.sh $(LINTED_SINCE)
+	$(LESS_GC) ./test/lint.sh $(LINTED_SINCE) $(VIEWERS)
 	$(LESS_GC) ./test/apidiff.sh $(RELEASED)
 
 # govulncheck exits with 3 if it finds something, and with 1 if it cannot look.
@@ -193,7 +192,7 @@ suite-%:
 conformance: build lab-up ## Kubernetes' conformance suite on a new cluster; FOCUS=REGEXP selects tests
 	@$(MAKE) --no-print-directory suite-conformance
 
-demo: deps build ## Bare hosts to a verified cluster, and a look around
+demo: lab-deps build ## Bare hosts to a verified cluster, and a look around
 	@if bin/ha-install versions; then \
 		HA_INSTALL_LAB_SOFTWARE=upstream $(LAB) up && ./test/demo.sh; \
 	else \
@@ -202,7 +201,7 @@ demo: deps build ## Bare hosts to a verified cluster, and a look around
 		wait $$! && [ $$compiled = 0 ] && go run ./test/software ./test/demo.sh; \
 	fi
 
-upstream: deps build ## An install, a drill, an upgrade and a restore, with upstream's own software; needs internet
+upstream: lab-deps build ## An install, a drill, an upgrade and a restore, with upstream's own software; needs internet
 	./test/upstream.sh
 
 bench: build lab-up ## Side by side with kubeadm by hand, in one run

@@ -1,6 +1,6 @@
 #!/bin/sh
 # Installs the packages of Debian or Ubuntu that are called, if they are not there:
-#   deps.sh [go] [lint] [tests] [lab] [machines] [browser] [release]
+#   deps.sh [go] [lint] [tests] [lab] [machines] [browser] [release] [image] [patches]
 # Without root it uses sudo.
 set -eu
 missing=
@@ -65,6 +65,13 @@ recent_sshd() {
 	fi
 }
 of_lab() {
+	need openssh-client /usr/bin/ssh
+	need iproute2 /sbin/ip
+	need iptables /usr/sbin/iptables
+	need sudo /usr/bin/sudo
+	need rsync /usr/bin/rsync
+	need util-linux /usr/bin/nsenter
+	need busybox-static /usr/share/lintian/overrides/busybox-static
 	need vagrant /usr/bin/vagrant
 	# For the programs that look names up as glibc and musl do.
 	need gcc /usr/bin/gcc
@@ -91,6 +98,8 @@ of_machines() {
 # Only the tests of the report's page need a browser, and not every
 # distribution has this one.
 of_browser() { need chromium /usr/bin/chromium; }
+of_image() { need buildah /usr/bin/buildah; }
+of_patches() { need jq /usr/bin/jq; }
 of_release() {
 	need rpm /usr/bin/rpm
 	need qemu-user-static /usr/bin/qemu-aarch64-static

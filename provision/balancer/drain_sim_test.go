@@ -89,7 +89,7 @@ func TestNoDrainWhileAnotherMasterIsDown(t *testing.T) {
 		s := session.Connect(w.Begin(t.Context(), nil), c, "", w.Dial)
 		defer s.Close()
 		cp1, _ := c.HostByName("cp-1")
-		//lint:ignore SA1019 it is released, so it must go on working
+		//nolint:staticcheck // it is released, so it must go on working
 		err := controlplane.TakeOut(t.Context(), s, cp1)
 		if err == nil || !strings.Contains(err.Error(), "on lb-1, cp-2 is DOWN") || !strings.Contains(err.Error(), "run: ha-install status") {
 			t.Errorf("error %v", err)
@@ -111,7 +111,7 @@ func TestTakeOutMovesLeadershipAndDrains(t *testing.T) {
 		defer s.Close()
 		leader := leaderOf(t, s)
 		ih, _ := c.HostByName(leader)
-		//lint:ignore SA1019 it is released, so it must go on working
+		//nolint:staticcheck // it is released, so it must go on working
 		if err := controlplane.TakeOut(t.Context(), s, ih); err != nil {
 			t.Fatal(err)
 		}

@@ -79,6 +79,7 @@ func (w *workshop) run(ctx context.Context, versions, distributions, command []s
 			return err
 		}
 	}
+	w.installOnly = len(command) > 0 && len(versions) == 1
 	request := upstream.Request{Architectures: []string{w.arch}, Flannel: true, NetworkPolicy: true}
 	if request.Distributions, err = w.publishAll(ctx, versions, distributions); err != nil {
 		return err

@@ -105,7 +105,7 @@ func (w *workshop) publishRelease(ctx context.Context, version string) error {
 		switch name {
 		case "etcd":
 			list = append(list, w.etcd(cmp.Or(templates.EtcdTag(version), tag)))
-			if v, err := release.ParseEtcd(tag); err == nil && v.Minor == 7 {
+			if v, err := release.ParseEtcd(tag); err == nil && v.Minor == 7 && !w.installOnly {
 				list = append(list, etcdServer(etcdStep))
 			}
 		case "coredns":

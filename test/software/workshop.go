@@ -32,6 +32,8 @@ type workshop struct {
 	// Only a workshop that cross-compiles has these.
 	native  *workshop
 	sysroot string // holds the other architecture's BusyBox and C libraries
+	// installOnly leaves out what only upgrades and bundles need.
+	installOnly bool
 }
 
 // openWorkshop finds the checkout and takes the cache's lock, so that two runs
