@@ -40,7 +40,7 @@ go: # Install Go if it is missing
 build: go ## Build bin/ha-install
 	$(LESS_GC) ./test/heartbeat.sh "compiling the program" go build -ldflags '$(LDFLAGS)' -o bin/ha-install ./cmd/ha-install
 
-.PHONY: smoke cross release sign test-release upstream
+.PHONY: smoke cross release sign image test-release upstream conformance-upstream patches
 smoke: build ## Run the program on this machine, without any host
 	bin/ha-install version
 	bin/ha-install init --shape three | bin/ha-install validate -
@@ -55,6 +55,13 @@ release: go ## Archives, packages, SBOMs and sums in bin/release; PLATFORMS="lin
 COSIGN ?= go run github.com/sigstore/cosign/v3/cmd/cosign@v3.1.1
 sign: go ## Sign the sums in bin/release, by default without a key; SIGN_FLAGS go to cosign
 	$(COSIGN) sign-blob --yes $(SIGN_FLAGS) --bundle bin/release/SHA256SUMS.sigstore.json bin/release/SHA256SUMS
+
+IMAGE ?= localhost/ha-install:$(VERSION)
+image: ## A container image of the Linux programs in bin/release; IMAGE=NAME:TAG BASE=IMAGE
+	@./test/deps.sh image
+	@if buildah manifest exists $(IMAGE); then buildah manifest rm $(IMAGE); fi
+	buildah build --manifest $(IMAGE) --file $(CURDIR)/test/release/Containerfile $(addprefix --build-arg BASE=,$(BASE)) \
+		$(foreach arch,amd64 arm64,$(if $(wildcard bin/release/*_linux_$(arch).tar.gz),--platform linux/$(arch))) bin/release
 
 test-release: go ## Release the last commit twice, compare, install and run it; needs root; takes PLATFORMS
 	@./test/deps.sh release
@@ -203,6 +210,16 @@ demo: lab-deps build ## Bare hosts to a verified cluster, and a look around
 
 upstream: lab-deps build ## An install, a drill, an upgrade and a restore, with upstream's own software; needs internet
 	./test/upstream.sh
+
+conformance-upstream: lab-deps build ## The conformance suite, with upstream's own software and test images; needs internet
+	bin/ha-install versions
+	go run ./test/software -conformance
+	HA_INSTALL_LAB_SOFTWARE=upstream ./test/suite.sh -timeout 3h ./test/e2e -suite conformance -focus '$(or $(FOCUS),.)' -run TestCluster
+
+patches: build ## Write the releases of Kubernetes that are newer than the tested ones to bin/patches.md; needs internet
+	@./test/deps.sh patches
+	set -o pipefail; bin/ha-install versions -o json | \
+		jq -r '.upstream[] | select(.newest and .newest != .tested) | "- [ ] Kubernetes \(.newest); tested is \(.tested // "no release of that minor")"' | tee bin/patches.md
 
 bench: build lab-up ## Side by side with kubeadm by hand, in one run
 	go run ./test/software -tested 3

@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # The life of a cluster, with software from upstream's own servers. It compiles no mirror, so it fails
 # where those do not answer. To try it without internet, name a mirror in HA_INSTALL_MIRROR_FILES,
-# HA_INSTALL_MIRROR_IMAGES and HA_INSTALL_TRUST.
+# HA_INSTALL_MIRROR_IMAGES and HA_INSTALL_TRUST. FROM and TO replace the two newest tested releases.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 work=$(mktemp -d)
@@ -21,8 +21,9 @@ ha versions
 lab up
 lab recreate lb-1 lb-2 cp-1 cp-2 cp-3 w-1
 cp "${HA_INSTALL_LAB_DIR:-.lab}/inventory.yaml" "$new"
-older=$(grep '^var TestedVersions' inventory/versions.go | grep -oE 'v1[.0-9]+' | tail -n 2 | head -n 1)
+older=${FROM:-$(grep '^var TestedVersions' inventory/versions.go | grep -oE 'v1[.0-9]+' | tail -n 2 | head -n 1)}
 sed "s/^    version: .*/    version: $older/" "$new" >"$old"
+[ -z "${TO:-}" ] || sed -i "s/^    version: .*/    version: $TO/" "$new"
 
 ha software check "$new"
 ha apply --yes "$old"

@@ -10,6 +10,7 @@ jobs:
     timeout-minutes: 90
     permissions:
       contents: write # for the release
+      packages: write # for the image
       id-token: write # for a signature without a key
     steps:
       - uses: actions/checkout@11bd71901bbe5b1630ceea73d27597364c9af683 # v4.2.2
@@ -22,3 +23,11 @@ jobs:
       - run: gh release create "$GITHUB_REF_NAME" --draft --verify-tag --generate-notes bin/release/*
         env:
           GH_TOKEN: ${{ github.token }}
+      - name: make image, and push it
+        run: |
+          image=ghcr.io/${GITHUB_REPOSITORY,,}:$GITHUB_REF_NAME
+          make image IMAGE="$image"
+          buildah login --username "$GITHUB_ACTOR" --password-stdin ghcr.io <<<"$TOKEN"
+          buildah manifest push --all "$image" "docker://$image"
+        env:
+          TOKEN: ${{ github.token }}

@@ -7,6 +7,8 @@ import (
 	"encoding/json"
 	"errors"
 	"flag"
+	"io"
+	"maps"
 	"net"
 	"net/http"
 	"net/http/httptest"
@@ -34,6 +36,9 @@ func conformance(t *testing.T) {
 	}
 	recreate(t, hosts...)
 	registry, ca := serveImages(t, theLab.Gateway, filepath.Join(dir, "mirror"))
+	if os.Getenv("HA_INSTALL_LAB_SOFTWARE") == "upstream" {
+		registry, ca = serveOnTheBridge(t, theLab.Gateway, relayTo("https://registry.k8s.io"))
+	}
 	path := writeInventory(t, hosts, func(d document) {
 		d.spec()["registries"] = []map[string]any{{"name": "registry.k8s.io", "mirror": registry, "caFile": ca}}
 	})
@@ -61,6 +66,47 @@ func serveImages(t *testing.T, address, dir string) (url, caFile string) {
 	if err != nil {
 		t.Fatal(err)
 	}
+	return serveOnTheBridge(t, address, images)
+}
+
+// relayTo passes pulls on to a registry, which the lab's hosts cannot reach. It follows redirects for them.
+func relayTo(registry string) http.HandlerFunc {
+	return func(w http.ResponseWriter, r *http.Request) {
+		request, err := http.NewRequestWithContext(r.Context(), r.Method, registry+r.URL.EscapedPath(), nil)
+		var response *http.Response
+		if err == nil {
+			request.Header = r.Header
+			response, err = http.DefaultClient.Do(request)
+		}
+		if err != nil {
+			http.Error(w, err.Error(), http.StatusBadGateway)
+			return
+		}
+		defer response.Body.Close()
+		maps.Copy(w.Header(), response.Header)
+		w.WriteHeader(response.StatusCode)
+		_, _ = io.Copy(w, response.Body) // containerd checks the digest
+	}
+}
+
+func TestTheRelayFollowsRedirects(t *testing.T) {
+	routes := http.NewServeMux()
+	routes.Handle("/v2/pause/manifests/3", http.RedirectHandler("/region", http.StatusTemporaryRedirect))
+	routes.HandleFunc("/region", func(w http.ResponseWriter, r *http.Request) {
+		w.Header().Set("Content-Type", r.Header.Get("Accept"))
+		_, _ = io.WriteString(w, "manifest") // the test misses it
+	})
+	registry := httptest.NewServer(routes)
+	defer registry.Close()
+	request, got := httptest.NewRequest(http.MethodGet, "/v2/pause/manifests/3", nil), httptest.NewRecorder()
+	request.Header.Set("Accept", "index")
+	if relayTo(registry.URL)(got, request); got.Code != http.StatusOK || got.Body.String() != "manifest" || got.Header().Get("Content-Type") != "index" {
+		t.Errorf("%d %v %q", got.Code, got.Header(), got.Body)
+	}
+}
+
+func serveOnTheBridge(t *testing.T, address string, images http.Handler) (url, caFile string) {
+	t.Helper()
 	bridge, err := net.Listen("tcp", net.JoinHostPort(address, "0"))
 	if err != nil {
 		t.Fatal(err)
