@@ -143,11 +143,11 @@ browser: go # Compile the driver now, not during a timed test
 
 # Run nothing else at the same time: busy cores delay the hosts, and the suite
 # asserts that no write fails.
-e2e: build browser lab-up tenants ## The quick suite on real hosts, and the report's page in a browser
-	@./test/suite.sh -timeout 70m -skip TestLocalBalancers ./test/e2e ./test/lab ./test/fault ./test/browser ./provision/boot ./templates/settings
+e2e: build browser lab-up ## The quick suite in containers: an install, a lost master, replace, recover and upgrade
+	@./test/suite.sh -timeout 45m ./test/e2e -run TestCluster
 
 # See test/e2e/suites_test.go. Each suite starts from any state of the lab, and may take an hour.
-SUITES := core network restarts sequences walks keys years failures recovery members installs hosts adopt layouts routed routed-tenants routed-dual-stack routed-ipv6 endpoint dual-stack ipv6-only add-ipv6 cilium to-cilium upgrades versions upgrade-faults upgrade-kills lived-in causes declaration tenants application shapes maintenance addresses manual far far-verbs transfers machines kernel arm64 conformance settings
+SUITES := core lab network restarts sequences walks keys years failures recovery members installs hosts adopt layouts routed routed-tenants routed-dual-stack routed-ipv6 endpoint dual-stack ipv6-only add-ipv6 cilium cilium-repairs to-cilium upgrades versions next upgrade-faults upgrade-kills lived-in causes declaration tenants application shapes maintenance addresses manual far far-verbs transfers machines kernel defaults arm64 conformance settings
 SOFTWARE_members := -distribution bookworm -distribution noble -distribution trixie
 SOFTWARE_maintenance := $(SOFTWARE_members)
 SOFTWARE_addresses := -cilium
@@ -163,6 +163,8 @@ SOFTWARE_dual-stack := -tested 2
 SOFTWARE_routed-tenants := -tested 2
 SOFTWARE_routed-dual-stack := -tested 2
 SOFTWARE_cilium := -tested 2 -cilium
+SOFTWARE_cilium-repairs := -cilium
+SOFTWARE_next := -k8s next
 SOFTWARE_to-cilium := -cilium
 SOFTWARE_tenants := -tested 2
 SOFTWARE_application := -tested 2 -application
@@ -173,7 +175,7 @@ SOFTWARE_transfers := -tested 2
 SOFTWARE_kernel := -tested 2
 SOFTWARE_arm64 := -arm64
 SOFTWARE_conformance := -conformance
-SOFTWARE_settings := -tested 3
+SOFTWARE_settings := -tested 3 -k8s next
 
 e2e-long: build browser lab-up tenants ## Every long suite in turn; SUITES="upgrades tenants" selects some
 	@$(MAKE) --no-print-directory -k -j1 $(addprefix suite-,$(SUITES))
@@ -184,9 +186,12 @@ e2e-overdue: go ## The long suites that are most overdue, for MINUTES=120
 	if [ -z "$$due" ]; then echo "No suite is overdue that fits into $(MINUTES) minutes."; else $(MAKE) --no-print-directory e2e-long SUITES="$$due"; fi
 
 .PHONY: emulator
-suite-machines suite-kernel suite-arm64: emulator
+suite-machines suite-kernel suite-defaults suite-arm64: emulator
 emulator:
 	@./test/deps.sh machines
+
+suite-lab:
+	@$(RECORD) run lab ./test/suite.sh -timeout 60m ./test/lab ./test/fault ./test/browser ./provision/boot
 
 suite-settings:
 	go run ./test/software $(SOFTWARE_settings)

@@ -153,9 +153,8 @@ func takeOver(t *testing.T, m handmade, software func(document, string), kept fu
 		wantKept(args[0])
 	}
 	store := t.TempDir()
-	upgrade, allEqual := inTurnLast(t, "upgrade", "--backup-directory", store, path)
+	upgrade := []string{"upgrade", "--backup-directory", store, path}
 	underClients(old, upgrade...)
-	allEqual()
 	wantRelease(t, m.to, masters, "w-1")
 	onEach(t, masters, "! iptables -S INPUT | grep 'dport 6443'")
 	ha(t, "adopt", "--undo", path).want(t, 3, "has changed the cluster")

@@ -15,6 +15,7 @@ import (
 	"path"
 	"path/filepath"
 	"slices"
+	"strconv"
 	"strings"
 	"testing"
 	"time"
@@ -125,7 +126,7 @@ func firstApplication(t *testing.T) {
 	t.Run("reboot", a.unnoticed("reboot", path))
 	wantNothingToApply(t, path, "after the reboot")
 	t.Run("drill", func(t *testing.T) {
-		r := ha(t, "drill", "--confirm", clusterName, "--rate", "5", "--scenario", "master", "--url", shopURL, "--url-address", shopAddress, "--url-ca", filepath.Join(a.dir, "shop.crt"), path)
+		r := ha(t, "drill", "--confirm", clusterName, "--rate", strconv.Itoa(crowdedRate), "--scenario", "master", "--url", shopURL, "--url-address", shopAddress, "--url-ca", filepath.Join(a.dir, "shop.crt"), path)
 		wantPrinted(t, r, 0, shopURL+": the longest gap was")
 		t.Log(r.tail())
 	})

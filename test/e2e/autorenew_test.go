@@ -11,7 +11,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/ha-install/ha-install/provision/probe"
 	"github.com/ha-install/ha-install/provision/session"
 	"github.com/ha-install/ha-install/test/fidelity"
 	"github.com/ha-install/ha-install/test/lab"
@@ -47,8 +46,7 @@ func renewingThemselves(t *testing.T) {
 
 	startWithShortCertificates(t, plain)
 	servers := onEach(t, masters[:2], serverPIDs)
-	gently := func(c *probe.Config) { c.Rate = 5 }
-	ps := startProbes(t, kubeconfig, asTheyAre, gently)
+	ps := startProbes(t, kubeconfig, asTheyAre, fewWrites)
 	onEach(t, masters, "systemctl start hainstall-renew.timer")
 	awaitRenewals(t, masters, 1, 2*time.Minute)
 	ps.unnoticed(t, "a renewal of three masters")
@@ -60,7 +58,7 @@ func renewingThemselves(t *testing.T) {
 	awaitStatus(t, "the balancers to drop cp-3", func(s status) bool {
 		return s.Quorum.Leader != "" && s.Quorum.Leader != "cp-3" && time.Since(off) > 20*time.Second
 	})
-	ps = startProbes(t, kubeconfig, asTheyAre, gently)
+	ps = startProbes(t, kubeconfig, asTheyAre, fewWrites)
 	awaitRenewals(t, masters[:2], 3, 2*shortLifetime)
 	ps.unnoticed(t, "two renewals with a master off")
 	controllersWork(t)

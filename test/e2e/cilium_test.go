@@ -48,9 +48,35 @@ func ciliumSuite() []part {
 	}
 }
 
+// ciliumRepairs keeps kube-proxy, as a user's cluster does by default.
+func ciliumRepairs() []part {
+	usual := func(test func(*testing.T, string)) func(*testing.T) {
+		return func(t *testing.T) { test(t, writeInventory(t, nil, labCilium{port: 8472}.edit)) }
+	}
+	return []part{
+		{"install", usual(func(t *testing.T, path string) {
+			recreate(t, baseHosts...)
+			installCilium(t, path)
+			if on := kubectl(t, "-n", "kube-system", "get", "configmap", "cilium-config", "-o", "jsonpath={.data.enable-l7-proxy}"); on != "true" {
+				t.Errorf("enable-l7-proxy is %q, want the chart's default", on)
+			}
+		})},
+		{"reboot", usual(func(t *testing.T, path string) {
+			ps := startProbes(t, kubeconfigOf(t, path), asTheyAre, fewWrites)
+			r := ha(t, "reboot", path, "w-1", "cp-2")
+			ps.unnoticed(t, "reboot in "+r.took.Round(time.Second).String())
+			r.want(t, 0)
+			awaitFaultless(t, path, time.Minute)
+		})},
+		{"replace", usual(func(t *testing.T, path string) { replaceReinstalled(t, path, isolate) })},
+		{"recover", usual(recoverFromSurvivor)},
+		{"policies", wantPoliciesEnforced},
+		{"reset", usual(ciliumReset)},
+	}
+}
+
 func (c labCilium) edit(d document) {
 	values := map[string]any{
-		"l7Proxy": false, // the lab's image has no Envoy
 		// The chart's lists, without what a container may lack, or must not do to the machine.
 		"securityContext": map[string]any{"capabilities": map[string][]string{
 			"ciliumAgent":      strings.Fields("CHOWN KILL NET_ADMIN NET_RAW IPC_LOCK SYS_ADMIN DAC_OVERRIDE FOWNER SETGID SETUID"),
@@ -210,7 +236,7 @@ func ciliumBadValues(t *testing.T, path string) {
 }
 
 func ciliumDrill(t *testing.T, path string) {
-	for _, s := range played(t, drillWithLostEtcd(t, "--scenario", "master,partition", path)).Scenarios {
+	for _, s := range played(t, runDrill(t, "--scenario", "master,partition", path)).Scenarios {
 		t.Logf("%s on %s: %s, longest write gap %s", s.Scenario, s.Host, s.Verdict, s.WriteGap())
 	}
 }

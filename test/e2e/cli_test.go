@@ -205,26 +205,16 @@ func statusOf(t *testing.T, inventory string) (status, result) {
 	return askStatus(t, inventory, "--timeout", "15s")
 }
 
-// promptStatus runs status with the default timeout. It must answer in time, whatever is down.
-// If a slow machine makes the answer wrong, a retry with a long timeout must be right.
+// promptStatus runs status once, with the default timeout. It must be right and in time, whatever is down.
 func promptStatus(t *testing.T, inventory string, wrong func(status, result) []string) (status, result) {
 	t.Helper()
 	s, r := askStatus(t, inventory)
-	if r.took > statusLimit {
-		t.Errorf("status took %.1f s, the process %s", s.TookSeconds, r.took)
-	}
-	hasty := wrong(s, r)
 	t.Logf("%s said in %.1f s, by the process in %s", s.Quorum.State, s.TookSeconds, r.took.Round(10*time.Millisecond))
-	if len(hasty) == 0 {
-		return s, r
+	if r.took > statusLimit {
+		t.Errorf("status took more than %s", statusLimit)
 	}
-	s, r = statusOf(t, inventory)
-	for _, w := range wrong(s, r) {
-		t.Error(w)
-	}
-	t.Logf("asked again, it said %s in %.1f s; at first: %s", s.Quorum.State, s.TookSeconds, strings.Join(hasty, "; "))
-	if t.Failed() {
-		t.Logf("%s", r.stdout)
+	if found := wrong(s, r); len(found) > 0 {
+		t.Errorf("%s\n%s", strings.Join(found, "\n"), r.stdout)
 	}
 	return s, r
 }
@@ -239,8 +229,8 @@ func askStatus(t *testing.T, inventory string, flags ...string) (status, result)
 	return s, r
 }
 
-// faultless returns nil when all masters vote and answer at the endpoint, and all control
-// plane components, kubelets and nodes are healthy.
+// faultless returns nil for a PASS that its details bear out: all masters vote and answer at the
+// endpoint, and all control plane components, kubelets and nodes are healthy.
 func (s status) faultless() error {
 	var bad []string
 	masters := 0
@@ -267,10 +257,8 @@ func (s status) faultless() error {
 			}
 		}
 	}
-	for _, problem := range s.Problems {
-		if strings.Contains(problem, "network policy pod") {
-			bad = append(bad, problem)
-		}
+	if s.State != "PASS" || len(s.Problems) > 0 {
+		bad = append(bad, s.State+": "+strings.Join(s.Problems, "; "))
 	}
 	if s.DNS != nil {
 		bad = append(bad, s.DNS.Problems()...)

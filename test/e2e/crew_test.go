@@ -192,9 +192,7 @@ func podReady(p corev1.Pod) bool {
 	return false
 }
 
-// end stops monitoring and checks that the budget held and at most 1 % of requests failed.
-// Some may fail: for 15 s after the leading controller-manager exits, a deleted pod still
-// receives traffic.
+// end stops monitoring and checks that the budget held and no request failed.
 func (c *crew) end(t *testing.T, what string) {
 	t.Helper()
 	c.stop()
@@ -204,10 +202,7 @@ func (c *crew) end(t *testing.T, what string) {
 		t.Errorf("%s: only %d pods were ready at %s, the budget wants %d", what, c.least, c.leastAt.UTC().Format("15:04:05.000"), crewBudget)
 	}
 	for _, failure := range c.failures {
-		t.Logf("%s: a request to the Service failed at %s", what, failure)
-	}
-	if len(c.failures)*100 > c.requests {
-		t.Errorf("%s: more than one in a hundred requests to the Service failed", what)
+		t.Errorf("%s: a request to the Service failed at %s", what, failure)
 	}
 	if c.requests < 50 || c.counts < 20 {
 		t.Errorf("%s: only %d requests and %d counts: nothing was watched", what, c.requests, c.counts)

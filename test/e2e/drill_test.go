@@ -13,8 +13,6 @@ import (
 	"time"
 
 	"github.com/ha-install/ha-install/provision/drill"
-	"github.com/ha-install/ha-install/provision/probe"
-	"github.com/ha-install/ha-install/templates/timing"
 	"github.com/ha-install/ha-install/test/browser"
 )
 
@@ -28,7 +26,7 @@ func drills(t *testing.T) {
 	awaitFaultless(t, path, 3*time.Minute)
 	ids := memberIDs(t, masters)
 	page := filepath.Join(t.TempDir(), "drill.html")
-	report := played(t, drillWithLostEtcd(t, "--report", page, path))
+	report := played(t, runDrill(t, "--report", page, path))
 	if report.Schema != 1 || report.Verdict != drill.Pass || len(report.Scenarios) != len(drill.Names()) {
 		t.Errorf("schema %d, verdict %s, %d scenarios", report.Schema, report.Verdict, len(report.Scenarios))
 	}
@@ -77,24 +75,10 @@ func drills(t *testing.T) {
 	}
 }
 
-// lostEtcdGap is how long a balancer may keep its clients on an API server without etcd. The manual's
-// limits give the reason.
-const lostEtcdGap = 10 * time.Second
-
-// drillWithLostEtcd runs a drill that includes the scenario etcd or partition. Only there, and only
-// for the client that keeps its connection, it allows more than the default gap.
-func drillWithLostEtcd(t *testing.T, args ...string) result {
+// runDrill runs a drill with the limits that users get.
+func runDrill(t *testing.T, args ...string) result {
 	t.Helper()
-	r := ha(t, append([]string{"drill", "--confirm", clusterName, "-o", "json", "--max-write-gap", lostEtcdGap.String()}, args...)...)
-	for _, s := range drillReport(t, r).Scenarios {
-		for _, c := range s.Clients {
-			stuck := c.Kind == string(probe.LongLived) && (s.Scenario == "etcd" || s.Scenario == "partition")
-			if !stuck && c.WriteGap > drill.Defaults().WriteGap+timing.HandshakeTrips*s.Link {
-				t.Errorf("%s: no write for %s (client with %s)", s.Scenario, c.WriteGap, c.Kind)
-			}
-		}
-	}
-	return r
+	return ha(t, append([]string{"drill", "--confirm", clusterName, "-o", "json"}, args...)...)
 }
 
 // played returns the report of a finished drill. It fails the test, with the reasons, for each

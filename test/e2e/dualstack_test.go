@@ -193,7 +193,7 @@ func dualStackDrill(t *testing.T) {
 			}
 		}
 	})
-	r := drillWithLostEtcd(t, "--scenario", "partition", path)
+	r := runDrill(t, "--scenario", "partition", path)
 	stop()
 	watching.Wait()
 	played(t, r)

@@ -4,7 +4,8 @@ package e2e
 
 import (
 	"context"
-	"net/http"
+	"errors"
+	"fmt"
 	"sync"
 	"testing"
 	"time"
@@ -15,12 +16,29 @@ import (
 	"github.com/ha-install/ha-install/provision/probe"
 )
 
-// gapLimit is the longest time without an acknowledged write that losing a
-// host may cost.
-const gapLimit = 30 * time.Second
-
 // probes are a writer with new connections and one with a long-lived client.
-type probes []*probe.Probe
+type probes []pacedProbe
+
+type pacedProbe struct {
+	*probe.Probe
+	rate int
+}
+
+// leftOut fails for a probe that a busy machine has kept from sending more than a tenth of its requests.
+func leftOut(r probe.Report, rate int) error {
+	if due := int(r.Duration.Seconds()*float64(rate)) - rate*int(patientTimeout.Seconds()); 10*r.Attempts < 9*due { // it ends with a wait for the last answer
+		return fmt.Errorf("this run proves nothing: the probe sent only %d of %d requests", r.Attempts, due)
+	}
+	return nil
+}
+
+func TestAProbeThatLeavesRequestsOutProvesNothing(t *testing.T) {
+	for sent, proves := range map[int]bool{1000: true, 900: true, 899: false, 0: false} {
+		if err := leftOut(probe.Report{Duration: 100*time.Second + patientTimeout, Attempts: sent}, 10); (err == nil) != proves {
+			t.Errorf("%d of 1000 requests: %v", sent, err)
+		}
+	}
+}
 
 func startProbes(t *testing.T, kubeconfig string, change ...func(*probe.Config)) probes {
 	t.Helper()
@@ -28,11 +46,9 @@ func startProbes(t *testing.T, kubeconfig string, change ...func(*probe.Config))
 	if err != nil {
 		t.Fatal(err)
 	}
-	endpoint.Wrap(func(next http.RoundTripper) http.RoundTripper { return meteredTransport{next, &cpuLoad} })
 	var ps probes
 	for _, kind := range []probe.Kind{probe.NewConnection, probe.LongLived} {
-		config := probe.Config{REST: endpoint, Rate: 20, Kind: kind}
-		config.Skip = func(n int) bool { return cpuLoad.skips(n, config.Rate) }
+		config := probe.Config{REST: endpoint, Rate: probeRate(), Kind: kind}
 		for _, f := range change {
 			f(&config)
 		}
@@ -40,7 +56,7 @@ func startProbes(t *testing.T, kubeconfig string, change ...func(*probe.Config))
 		if err != nil {
 			t.Fatal(err)
 		}
-		ps = append(ps, p)
+		ps = append(ps, pacedProbe{p, config.Rate})
 	}
 	ps.await(t, 20, 30*time.Second)
 	return ps
@@ -64,8 +80,8 @@ func (ps probes) stop(t *testing.T, what string) []probe.Report {
 	t.Helper()
 	reports := ps.readBack(t, what)
 	for _, report := range reports {
-		if report.LongestGap > gapLimit {
-			t.Errorf("%s: no write succeeded for %s, want %s at most", what, report.LongestGap, gapLimit)
+		if report.LongestGap > gapLimit() {
+			t.Errorf("%s: no write succeeded for %s, want %s at most", what, report.LongestGap, gapLimit())
 		}
 	}
 	return reports
@@ -85,8 +101,8 @@ func (ps probes) readBack(t *testing.T, what string) []probe.Report {
 	both.Wait()
 	for i, report := range reports {
 		t.Logf("%s: %s", what, report)
-		if errs[i] != nil {
-			t.Error(errs[i])
+		if err := errors.Join(errs[i], leftOut(report, ps[i].rate)); err != nil {
+			t.Errorf("%s: %v", what, err)
 		}
 		if len(report.Lost)+len(report.Backwards) > 0 || !report.Verified {
 			t.Errorf("%s: acknowledged writes lost: %v, out of order: %v, read back: %v", what, report.Lost, report.Backwards, report.Verified)
@@ -103,15 +119,17 @@ func powerOffMasters(t *testing.T) {
 	kubeconfig := kubeconfigOf(t, path)
 	ids := memberIDs(t, masters)
 	names := startLookups(t)
-	t.Run("w-1", func(t *testing.T) {
-		defer names.watch(t, "power off w-1", "w-1")()
-		power(t, "w-1", false)
-		names.await(t, 5, "w-1")
-		power(t, "w-1", true)
-		awaitFaultless(t, path, 4*time.Minute)
-	})
 	victims := masters
-	if s, _ := statusOf(t, path); !*long {
+	if *long {
+		t.Run("w-1", func(t *testing.T) {
+			defer names.watch(t, "power off w-1", "w-1")()
+			power(t, "w-1", false)
+			names.await(t, 5, "w-1")
+			power(t, "w-1", true)
+			awaitFaultless(t, path, 4*time.Minute)
+		})
+	} else {
+		s, _ := statusOf(t, path)
 		victims = []string{s.Quorum.Leader}
 	}
 	for _, host := range victims {

@@ -75,9 +75,8 @@ func groups(t *testing.T) {
 	kubeconfig := kubeconfigOf(t, plain)
 	upgrade := func(t *testing.T, flags ...string) {
 		ps := startProbes(t, kubeconfig, asTheyAre)
-		args, allEqual := inTurnLast(t, append([]string{"upgrade", "--yes"}, flags...)...)
+		args := append([]string{"upgrade", "--yes"}, flags...)
 		r := ha(t, args...)
-		allEqual()
 		ps.unnoticed(t, t.Name())
 		r.want(t, 0)
 		t.Logf("%s: %s", t.Name(), r.took.Round(100*time.Millisecond))

@@ -118,7 +118,7 @@ func ipv6OnlyPolicies(t *testing.T) {
 }
 
 func ipv6OnlyDrills(t *testing.T) {
-	report := played(t, drillWithLostEtcd(t, writeInventory(t, nil, onlyIPv6)))
+	report := played(t, runDrill(t, writeInventory(t, nil, onlyIPv6)))
 	if len(report.Scenarios) != len(drill.Names()) {
 		t.Errorf("%d scenarios ran, want all", len(report.Scenarios))
 	}

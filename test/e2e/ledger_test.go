@@ -39,6 +39,7 @@ type ledger struct {
 
 // ledgerSpan is what the client saw since the last check.
 type ledgerSpan struct {
+	stopped      bool // on purpose
 	rows, failed int
 	lastRow      time.Time
 	longestGap   time.Duration
@@ -94,7 +95,7 @@ func (l *ledger) checkAfterOutage(t *testing.T, what string) {
 		t.Fatal(err)
 	}
 	l.mu.Lock()
-	l.span.noneReady = nil
+	l.span.stopped = true
 	l.mu.Unlock()
 	l.check(t, what)
 }
@@ -183,6 +184,7 @@ func (l *ledger) check(t *testing.T, what string) {
 	l.await(t, "the database to take a row", insertEntry(time.Now().UnixNano()))
 	l.mu.Lock()
 	acknowledged, span := slices.Clone(l.acknowledged), l.span
+	span.longestGap = max(span.longestGap, time.Since(span.lastRow))
 	l.span = ledgerSpan{lastRow: time.Now()}
 	l.mu.Unlock()
 
@@ -208,7 +210,10 @@ func (l *ledger) check(t *testing.T, what string) {
 	if len(lost) > 0 {
 		t.Errorf("%s: %d acknowledged rows are lost, the first of %s", what, len(lost), time.Unix(0, lost[0]).UTC().Format(time.TimeOnly))
 	}
-	if len(span.noneReady) > 0 {
+	if span.longestGap > databaseGapLimit && !span.stopped {
+		t.Errorf("%s: no row was acknowledged for %s, want %s at most", what, span.longestGap, databaseGapLimit)
+	}
+	if len(span.noneReady) > 0 && !span.stopped {
 		t.Errorf("%s: no instance was ready at %s", what, span.noneReady)
 	}
 	if span.rows == 0 || span.counts == 0 {

@@ -131,16 +131,31 @@ wait`
 	})
 }
 
+// awaitOwnDNS waits until the other nodes have no flows to the DNS of the given ones. A node asks
+// others while its CoreDNS starts, and the manual's limits give those flows two minutes to end.
+func awaitOwnDNS(t *testing.T, of []string) {
+	t.Helper()
+	pods := kubectl(t, "-n", "kube-system", "get", "pods", "-l", "k8s-app=kube-dns", "-o", `jsonpath={range .items[*]}{.spec.nodeName} {.status.podIP}{"\n"}{end}`)
+	const script = `while conntrack -L -p udp --dport 53 --reply-src "$0" 2>/dev/null | grep -q .; do sleep 1; done`
+	for line := range strings.Lines(pods) {
+		if pod := strings.Fields(line); len(pod) == 2 && slices.Contains(of, pod[0]) {
+			together(t, nodesBut(of), func(ctx context.Context, node string) error {
+				if _, err := theLab.Exec(ctx, node, "timeout", "150", "sh", "-c", script, pod[1]); err != nil {
+					return fmt.Errorf("%s still asks the DNS of %s: %w", node, pod[0], err)
+				}
+				return nil
+			})
+		}
+	}
+}
+
 // watch starts to count on the other nodes. The function that it returns fails
 // the test if a lookup has failed since, or has taken more than a second.
 func (l *lookups) watch(t *testing.T, what string, off ...string) (judge func()) {
 	t.Helper()
 	l.await(t, 1, off...)
 	if len(off) > 0 {
-		// A node that has just booted has asked other nodes, and a reused port follows
-		// that flow until it expires (see the manual's limits). This saves the wait.
-		onEach(t, nodesBut(off), "conntrack -D -p udp --dport 53 >/dev/null 2>&1 || true")
-		l.await(t, 1, off...)
+		awaitOwnDNS(t, off)
 	}
 	for _, node := range nodesBut(off) {
 		shell(t, node, "truncate -s 0 "+lookupsDir+"/*.log")

@@ -67,7 +67,7 @@ func setUp(ctx context.Context) error {
 	if _, err := theMirror.Serve(lab.MirrorAddress); err != nil { // until the suite ends
 		return err
 	}
-	go cpuLoad.watch()
+	go watchSteal()
 	if binary = os.Getenv("HA_INSTALL_BIN"); binary == "" {
 		binary = filepath.Join(theLab.Root, "bin", "ha-install")
 	}
@@ -92,16 +92,13 @@ func TestCluster(t *testing.T) {
 	*long = *long || *suite != quickSuite
 	for i, part := range parts {
 		began := time.Now()
-		cpuLoad.worstSteal.Store(0)
+		worstSteal.Store(0)
 		passed := t.Run(part.name, part.run)
 		if took := time.Since(began); took > time.Second { // else -run has left it out
 			t.Logf("%-36s %s", part.name, took.Round(100*time.Millisecond))
 		}
-		if skipped := cpuLoad.skipped.Swap(0); skipped > 0 {
-			t.Logf("the probes left out %d requests for lack of CPU time", skipped)
-		}
 		if !passed {
-			t.Logf("the hypervisor took up to %d%% of the CPU time", cpuLoad.worstSteal.Load())
+			t.Logf("the hypervisor took up to %d%% of the CPU time", worstSteal.Load())
 			explain(t)
 		}
 		if passed || part.name == "refusals" {

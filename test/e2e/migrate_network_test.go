@@ -10,7 +10,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/ha-install/ha-install/provision/probe"
 	"github.com/ha-install/ha-install/test/lab"
 )
 
@@ -126,8 +125,7 @@ func (m networkMove) wholeWay(t *testing.T) {
 		t.Fatal(err)
 	}
 	kubeconfig, ready := kubeconfigOf(t, m.flannel), readySince(t)
-	calmly := func(c *probe.Config) { c.Rate = 5 } // five agents compile their programs on the same cores
-	db, ps := startLedger(t, kubeconfig), startProbes(t, kubeconfig, asTheyAre, calmly)
+	db, ps := startLedger(t, kubeconfig), startProbes(t, kubeconfig, asTheyAre, fewWrites)
 	killedThenFinished(t, []killPoint{{phase: "to-cilium", host: "w-2", inside: true, after: 3 * time.Second}, {phase: "network"}},
 		"migrate", "network", "-o", "json", m.cilium)
 	ps.unnoticed(t, "migrate network")

@@ -16,8 +16,6 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/client-go/kubernetes"
 	"k8s.io/client-go/tools/clientcmd"
-
-	"github.com/ha-install/ha-install/provision/probe"
 )
 
 const (
@@ -368,7 +366,7 @@ func wantMended(t *testing.T, path string, full members) {
 }
 
 func mendedByKilledRuns(t *testing.T, path string, f *filler) {
-	ps := startProbes(t, f.kubeconfig, asTheyAre, func(c *probe.Config) { c.Rate = 5 })
+	ps := startProbes(t, f.kubeconfig, asTheyAre, fewWrites)
 	full := fillUp(t, path, f)
 	run := []string{"etcd", "alarms", "disarm", "--yes", "-o", "json", path}
 	for _, there := range []func(string) bool{

@@ -40,6 +40,7 @@ func balancerOnMasters(t *testing.T) {
 	t.Run("whole", func(t *testing.T) { wantBalanced(t, path, masters, masters) })
 	t.Run("power off the master with the VIP", func(t *testing.T) { powerOffHolder(t, path) })
 	t.Run("replace of the master with the VIP", func(t *testing.T) { replaceHolder(t, path) })
+	t.Run("recover", func(t *testing.T) { recoverFromSurvivor(t, path) })
 	t.Run("drill", func(t *testing.T) { drillsOnMasters(t, path) })
 	four := append(slices.Clone(masters), "cp-4")
 	path = balancing(t, "masters", append(slices.Clone(four), "w-1")...)

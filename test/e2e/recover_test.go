@@ -117,8 +117,7 @@ func fromASurvivor(t *testing.T) {
 	ps.await(t, 20, time.Minute)
 
 	turnOn(t, others...)
-	awaitOnHost(t, "cp-2", "a leader among the members of the cluster before", `etcdctl --endpoints https://127.0.0.1:2379 --cacert /etc/kubernetes/pki/etcd/ca.crt \
-		--cert /etc/kubernetes/pki/etcd/healthcheck-client.crt --key /etc/kubernetes/pki/etcd/healthcheck-client.key get --consistency=l nothing`)
+	awaitOnHost(t, "cp-2", "a leader among the members of the cluster before", linearizableRead)
 	wantMembers(t, []string{survivor})
 	seen := ha(t, "status", path)
 	for began := time.Now(); seen.code != 12 && time.Since(began) < time.Minute; time.Sleep(time.Second) {

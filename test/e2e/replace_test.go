@@ -73,7 +73,7 @@ func bareAgain(t *testing.T, host string) {
 }
 
 // through runs the program while both probes write, and logs the durations of its longer
-// steps.
+// steps. Only the loss of a host may fail a write, and not what the program does.
 func through(t *testing.T, path, what string, lose func(), args ...string) result {
 	t.Helper()
 	return throughBy(t, path, what, lose, func(args ...string) result { return ha(t, args...) }, args...)
@@ -82,17 +82,20 @@ func through(t *testing.T, path, what string, lose func(), args ...string) resul
 // throughBy is through with a custom run function, which may run the program several times.
 func throughBy(t *testing.T, path, what string, lose func(), run func(args ...string) result, args ...string) result {
 	t.Helper()
-	ps := startProbes(t, kubeconfigOf(t, path), asTheyAre)
+	kubeconfig := kubeconfigOf(t, path)
 	if lose != nil {
+		ps := startProbes(t, kubeconfig, asTheyAre)
 		lose()
+		ps.await(t, probeRate()*int(gapLimit().Seconds()), time.Minute)
+		ps.stop(t, "the loss before the "+what)
 	}
+	ps := startProbes(t, kubeconfig, asTheyAre)
 	args = append(args, "-o", "json")
 	if args[0] != "apply" { // apply takes no backup
 		args = append(args, "--backup-directory", t.TempDir())
 	}
 	r := run(args...)
-	ps.await(t, 40, time.Minute)
-	ps.stop(t, what)
+	ps.unnoticed(t, what)
 	r.want(t, 0)
 	t.Logf("%s: %s", what, r.took.Round(100*time.Millisecond))
 	for _, span := range spansOf(t, r) {

@@ -11,7 +11,6 @@ import (
 	"time"
 
 	"github.com/ha-install/ha-install/provision/balancer"
-	"github.com/ha-install/ha-install/provision/probe"
 	"github.com/ha-install/ha-install/test/lab"
 )
 
@@ -53,14 +52,6 @@ func checksResumeAfterAKill(t *testing.T, path string) {
 	if err := backend.Enable(t.Context(), lb, "cp-3"); err != nil {
 		t.Fatal(err)
 	}
-}
-
-// asTheyAre makes the probes behave like real clients. A long-lived client may reach an API
-// server that is shutting down, and retries after 1 s as client-go does. A new connection
-// never reaches one. The 3 s timeout allows for all hosts sharing one machine.
-func asTheyAre(c *probe.Config) {
-	c.Patient = c.Kind == probe.LongLived
-	c.Timeout = 3 * time.Second
 }
 
 // unnoticed checks that no request failed. Otherwise it logs what the balancers and etcd said meanwhile.

@@ -259,7 +259,7 @@ func routedDrills(t *testing.T) { allDrillsButTheBalancer(t, needRouted(t)) }
 
 func allDrillsButTheBalancer(t *testing.T, args ...string) drill.Report {
 	t.Helper()
-	r := drillWithLostEtcd(t, args...)
+	r := runDrill(t, args...)
 	report := drillReport(t, r)
 	if r.code != 0 || len(report.Scenarios) != len(drill.Names()) {
 		t.Errorf("exit %d, and %d scenarios ran: %q", r.code, len(report.Scenarios), report.Error)
@@ -319,7 +319,7 @@ func routedRecover(t *testing.T) {
 	ps := probesOnTheWorker(t, path, asTheyAre)
 	turnOn(t, "cp-2", "cp-3")
 	ha(t, command...).want(t, 0)
-	ps.stop(t, "the old masters return and join")
+	ps.unnoticed(t, "the old masters return and join")
 	awaitFaultless(t, path, 2*time.Minute)
 	wantLocalLists(t, baseNodes, masters...)
 }

@@ -74,7 +74,7 @@ func tenantsBehindTheRouter(t *testing.T, ipv6 bool) {
 	ps = probesOnTheWorker(t, path, asTheyAre)
 	turnOn(t, "cp-2", "cp-3")
 	db.survives(t, "the old masters return and join", command...)
-	ps.stop(t, "the old masters return and join")
+	ps.unnoticed(t, "the old masters return and join")
 	judge()
 	awaitFaultless(t, path, 2*time.Minute)
 	wantLocalLists(t, all.hosts, masters...)
@@ -128,7 +128,7 @@ func drillsUnder(t *testing.T, db *ledger, path string) {
 	t.Helper()
 	dns := startLookupsAt(t, max(*lookupRate/10, 1))
 	judge := dns.watch(t, "every drill", masters...)
-	const rate = 5
+	const rate = crowdedRate
 	for _, s := range allDrillsButTheBalancer(t, "--rate", strconv.Itoa(rate), path).Scenarios {
 		for _, c := range s.Clients {
 			span := (c.Timeline[len(c.Timeline)-1].At - c.Timeline[0].At).Duration()

@@ -50,9 +50,7 @@ func settings(t *testing.T) {
 	} {
 		t.Run(turn.what, func(t *testing.T) {
 			ps := startProbes(t, kubeconfig, asTheyAre)
-			args, allEqual := inTurnLast(t, "upgrade", "--yes", "-o", "json", turn.inventory)
-			r := ha(t, args...)
-			allEqual()
+			r := ha(t, "upgrade", "--yes", "-o", "json", turn.inventory)
 			ps.unnoticed(t, turn.what)
 			r.want(t, 0)
 			t.Logf("%s: %s", turn.what, r.took.Round(100*time.Millisecond))

@@ -11,12 +11,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/ha-install/ha-install/provision/probe"
 	"github.com/ha-install/ha-install/test/lab"
 )
-
-// fewWrites suits an outage, during which most requests only wait for their time limit.
-func fewWrites(c *probe.Config) { c.Rate = 5 }
 
 func shutDown(t *testing.T, all tenants, path string) {
 	t.Helper()

@@ -26,10 +26,6 @@ import (
 	"github.com/ha-install/ha-install/test/lab"
 )
 
-// statusLimit detects a status that waits for dead hosts. It is generous because all hosts
-// share one machine. TestStatusAnswersInTime checks the five-second promise on a fake clock.
-const statusLimit = 9 * time.Second
-
 // statusWithFaults checks the verdict, the names and the speed of status while the cluster
 // loses hosts, members, API servers and quorum.
 func statusWithFaults(t *testing.T) {

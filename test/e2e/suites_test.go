@@ -18,9 +18,24 @@ const quickSuite = "quick"
 func suites() map[string][]part {
 	fresh := part{"a fresh cluster", func(t *testing.T) { needUndisturbed(t) }}
 	return map[string][]part{
-		quickSuite: append(everyChange(), part{"tenants", tenantsAreSafe}),
-		"core":     everyChange(),
+		quickSuite: {
+			{"install", install},
+			{"second apply", secondApply},
+			{"a cluster is as simulated", madeCluster},
+			{"status", onTheCluster(statusWhole)},
+			{"backup", backups},
+			{"fault 1: power off a master", powerOffMasters},
+			{"replace", onTheCluster(func(t *testing.T, path string) { replaceReinstalled(t, path) })},
+			{"recover", onTheCluster(recoverFromSurvivor)},
+			{"upgrade", upgradeAFlag},
+			{"reset", reset},
+		},
+		"core":           coreSuite(),
+		"next":           nextMinorSuite(),
+		"defaults":       {{"the README's inventory", shippedDefaults}},
+		"cilium-repairs": ciliumRepairs(),
 		"tenants": {
+			{"addons left out, and a reboot", tenantsAreSafe},
 			{"charts of the last release", chartsOfTheLastRelease},
 			{"addons from a bundle", addonsFromABundle},
 			{"tenants through every verb", tenantsThroughEveryVerb},
@@ -266,8 +281,8 @@ func suites() map[string][]part {
 	}
 }
 
-// everyChange is the life of one cluster, from bare hosts to its reset.
-func everyChange() []part {
+// coreSuite is the life of one cluster, from bare hosts to its reset.
+func coreSuite() []part {
 	return []part{
 		{"refusals", refusals},
 		{"a broken mirror", brokenMirror},

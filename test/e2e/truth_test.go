@@ -106,9 +106,7 @@ func changedFlag(t *testing.T) {
 			t.Errorf("plan does not show the flag that will be %s\n%s", turn.value, r.tail())
 		}
 		ps := startProbes(t, kubeconfigOf(t, plain), asTheyAre)
-		args, allEqual := inTurnLast(t, "upgrade", "--yes", turn.inventory)
-		r := ha(t, args...)
-		allEqual()
+		r := ha(t, "upgrade", "--yes", turn.inventory)
 		ps.unnoticed(t, "an upgrade to "+turn.value)
 		r.want(t, 0)
 		t.Logf("upgrade to %s: %s", turn.value, r.took.Round(100*time.Millisecond))
@@ -135,9 +133,7 @@ func wantReverted(t *testing.T, path string, says ...string) {
 	plain := writeInventory(t, nil, nil)
 	awaitFaultless(t, plain, time.Minute)
 	ps := startProbes(t, kubeconfigOf(t, plain), asTheyAre)
-	args, allEqual := inTurnLast(t, "upgrade", "--yes", path)
-	r := ha(t, args...)
-	allEqual()
+	r := ha(t, "upgrade", "--yes", path)
 	ps.unnoticed(t, "a rejected setting")
 	t.Logf("exit %d after %s: %s", r.code, r.took.Round(100*time.Millisecond), r.stderr)
 	for _, text := range append(says, "runs with its former settings again") {

@@ -3,10 +3,7 @@
 package e2e
 
 import (
-	"context"
 	"maps"
-	"os"
-	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
@@ -43,9 +40,8 @@ func upgradeUnnoticed(t *testing.T) {
 	judgeLookups := names.watch(t, what)
 	crew := startCrew(t, kubeconfig)
 	ps := startProbes(t, kubeconfig, asTheyAre)
-	upgrade, allEqual := inTurnLast(t, "upgrade", "--yes", "-o", "json", after)
+	upgrade := []string{"upgrade", "--yes", "-o", "json", after}
 	killedInAMastersTurn(t, upgrade...)
-	allEqual()
 	r := ha(t, upgrade...)
 	judgeLookups()
 	names.stop(t)
@@ -72,34 +68,6 @@ func upgradeUnnoticed(t *testing.T) {
 	t.Run("backends", func(t *testing.T) { wantBackends(t, masters) })
 	t.Run("as a cluster that was made with the new release", func(t *testing.T) { wantAsNew(t) })
 	t.Run("nothing is left to do", func(t *testing.T) { nothingLeft(t, after) })
-}
-
-// inTurnLast adds hooks that lower each host's CPU share during its upgrade. The lab's hosts
-// share one machine, so a restarting master would slow down the others. A killed installer
-// leaves the share low; allEqual restores it.
-func inTurnLast(t *testing.T, upgrade ...string) (args []string, allEqual func()) {
-	t.Helper()
-	dir := t.TempDir()
-	share := func(name, shares, weight string) string {
-		program := filepath.Join(dir, name)
-		script := "#!/bin/sh\nset -- \"ha-lab-$1\" cpu.shares " + shares + "\n" +
-			"[ ! -e /sys/fs/cgroup/cgroup.controllers ] || set -- \"$1\" cpu.weight " + weight + "\n" +
-			"exec lxc-cgroup --name \"$@\"\n"
-		if err := os.WriteFile(program, []byte(script), 0o755); err != nil {
-			t.Fatal(err)
-		}
-		return program
-	}
-	less, equal := share("less", "1024", "100"), share("equal", "4096", "400") // of the Vagrantfile
-	allEqual = func() {
-		for _, host := range baseHosts[2:] {
-			if _, err := lab.Run(context.Background(), equal, host); err != nil {
-				t.Error(err)
-			}
-		}
-	}
-	t.Cleanup(allEqual)
-	return append(upgrade, "--before-host", less, "--after-host", equal), allEqual
 }
 
 // wantAsNew compares the hosts with a fresh install of the new release. It ignores the

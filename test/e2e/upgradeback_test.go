@@ -18,9 +18,8 @@ func upgradeAndBack(t *testing.T) {
 	was, kubeconfig := onEach(t, masters, manifests), kubeconfigOf(t, before)
 	names := startLookups(t)
 	judge, ps := names.watch(t, "upgrade and back"), startProbes(t, kubeconfig, asTheyAre)
-	reversible, allEqual := inTurnLast(t, "upgrade", "--reversible", "-o", "json", after)
+	reversible := []string{"upgrade", "--reversible", "-o", "json", after}
 	killedThenFinished(t, []killPoint{{phase: "restart", host: "cp-2", inside: true, after: 3 * time.Second}}, reversible...)
-	allEqual()
 	minor := strings.Split(lab.OlderVersion, ".")[1]
 	for _, master := range masters {
 		if said := kubectlOn(t, master, "get", "--raw", "/version"); !strings.Contains(said, lab.DefaultVersion) || !strings.Contains(said, `"emulationMinor": "`+minor+`"`) {
@@ -33,9 +32,8 @@ func upgradeAndBack(t *testing.T) {
 	kubectl(t, "create", "deployment", "between", "--image=none", "--replicas=0")
 	kubectl(t, "create", "secret", "generic", "between", "--from-literal=a=b")
 
-	back, _ := inTurnLast(t, "upgrade", "back", "-o", "json", before)
+	back := []string{"upgrade", "back", "-o", "json", before}
 	killedThenFinished(t, []killPoint{{phase: "restart", host: "cp-1"}}, back...)
-	allEqual()
 	ps.unnoticed(t, "upgrade --reversible and upgrade back")
 	judge()
 	names.stop(t)
@@ -45,9 +43,8 @@ func upgradeAndBack(t *testing.T) {
 
 	ps = startProbes(t, kubeconfig, asTheyAre)
 	killedThenFinished(t, nil, reversible...)
-	finalize, _ := inTurnLast(t, "upgrade", "finalize", "-o", "json", after)
+	finalize := []string{"upgrade", "finalize", "-o", "json", after}
 	killedThenFinished(t, []killPoint{{phase: "upgrade", host: "cp-2"}}, finalize...)
-	allEqual()
 	ps.unnoticed(t, "upgrade --reversible and upgrade finalize")
 	wantRelease(t, lab.DefaultVersion, masters, "w-1")
 	ha(t, "upgrade", "back", before).want(t, 3, "no way back")

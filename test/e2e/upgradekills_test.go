@@ -8,7 +8,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/ha-install/ha-install/provision/probe"
 	"github.com/ha-install/ha-install/test/lab"
 )
 
@@ -19,7 +18,7 @@ func upgradeKilled(t *testing.T) {
 	before, after := older(t)
 	// The probes keep every write. At the usual rate, this long part leaves 50,000 objects, and
 	// the lab's API servers grow to 1 GB and miss deadlines even while no master restarts.
-	ps := startProbes(t, kubeconfigOf(t, before), asTheyAre, func(c *probe.Config) { c.Rate = 5 })
+	ps := startProbes(t, kubeconfigOf(t, before), asTheyAre, fewWrites)
 	ids := memberIDs(t, masters)
 	const least = 3 * 2 // something before and after each master's restart
 	killedAtEveryEnd(t, least, "upgrade", "--yes", "-o", "json", after)

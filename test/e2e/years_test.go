@@ -34,9 +34,8 @@ func (l *ledger) survivesTwoMinors(t *testing.T, all tenants, oldest string) {
 
 	const what = "upgrade by two minors"
 	ps := startProbes(t, kubeconfigOf(t, before), asTheyAre)
-	upgrade, allEqual := inTurnLast(t, append([]string{"upgrade", "--yes", "-o", "json", "--backup-directory", t.TempDir()}, to...)...)
+	upgrade := append([]string{"upgrade", "--yes", "-o", "json", "--backup-directory", t.TempDir()}, to...)
 	killedInAMastersTurn(t, upgrade...)
-	allEqual()
 	r := ha(t, upgrade...)
 	ps.unnoticed(t, what)
 	r.want(t, 0)

@@ -23,3 +23,4 @@ machines:
   - {name: vm-1, address: 198.51.100.35, role: worker, memory: 1536}
   - {name: vm-2, address: 198.51.100.36, role: worker, memory: 1536, selinux: true}
   - {name: vm-3, address: 198.51.100.37, role: worker, memory: 1536, arm64: true}
+  - {name: vm-4, address: 198.51.100.38, role: control-plane, memory: 2560}

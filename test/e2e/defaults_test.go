@@ -1,0 +1,58 @@
+//go:build e2e
+
+package e2e
+
+import (
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+	"time"
+
+	"sigs.k8s.io/yaml"
+
+	"github.com/ha-install/ha-install/test/lab"
+)
+
+const emulatedMaster = "vm-4"
+
+// shippedDefaults installs the README's inventory on a master and a worker with their own kernels.
+// Only the hosts, the login and the mirror are the lab's.
+func shippedDefaults(t *testing.T) {
+	nodes := []string{emulatedMaster, plainMachine}
+	for _, machine := range nodes {
+		needMachine(t, machine)
+		shell(t, machine, swapOff)
+	}
+	path := writeInventory(t, append([]string{"lb-1"}, nodes...), func(d document) {
+		shipped := readmesInventory(t)
+		for _, field := range []string{"hosts", "ssh", "software"} {
+			shipped.spec()[field] = d.spec()[field]
+		}
+		d["metadata"], d["spec"] = shipped["metadata"], shipped["spec"]
+	})
+	installWith(t, path)
+	const want = "cgroup2fs\nactive\nKubernetes "
+	for host, got := range onEach(t, nodes, "stat -f -c %T /sys/fs/cgroup; systemctl is-active kubepods.slice; kubelet --version") {
+		if got != want+lab.DefaultVersion {
+			t.Errorf("%s: cgroups, the systemd driver's slice and the kubelet are %q", host, got)
+		}
+	}
+	awaitFaultless(t, path, 5*time.Minute)
+	if n := ha(t, "apply", "-o", "json", path).changed(t); n != 0 {
+		t.Errorf("a second apply changed %d steps", n)
+	}
+}
+
+func readmesInventory(t *testing.T) (d document) {
+	text, err := os.ReadFile(filepath.Join(theLab.Root, "README.md"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	_, block, _ := strings.Cut(string(text), "```yaml\n")
+	block, _, _ = strings.Cut(block, "```")
+	if err := yaml.Unmarshal([]byte(block), &d); err != nil {
+		t.Fatal(err)
+	}
+	return d
+}

@@ -1,0 +1,54 @@
+//go:build e2e
+
+package e2e
+
+import (
+	"runtime"
+	"time"
+
+	"github.com/ha-install/ha-install/provision/drill"
+	"github.com/ha-install/ha-install/provision/probe"
+	"github.com/ha-install/ha-install/templates/timing"
+)
+
+// This file has the bounds of the suites, and what they allow for hosts that share one machine.
+// "Conditions" in cmd/docs/measured.md repeats the allowances beside the figures.
+
+// gapLimit is what a drill promises: the longest time without an acknowledged write that a fault may cost.
+func gapLimit() time.Duration {
+	return drill.Defaults().WriteGap.Duration() + timing.HandshakeTrips**distance
+}
+
+// databaseGapLimit is the longest time without an acknowledged row. The operator has needed up to
+// 12 s to change the primary.
+const databaseGapLimit = 15 * time.Second
+
+// statusLimit detects a status that waits for dead hosts. The process competes with the hosts for the
+// cores. TestStatusAnswersInTime checks the five-second promise on a fake clock.
+const statusLimit = 9 * time.Second
+
+// probeRate is the writes a second of each probe. To serve the drill's 20, the hosts need three quarters
+// of two cores, and a booting master takes half. Requests then time out, whatever ha-install does.
+func probeRate() int {
+	if runtime.NumCPU() > 2 {
+		return 20
+	}
+	return 10
+}
+
+// crowdedRate is for clients beside work that fills two cores by itself, such as a drill under a
+// database, Cilium's compilers, or a boot of all hosts.
+const crowdedRate = 5
+
+func fewWrites(c *probe.Config) { c.Rate = crowdedRate }
+
+// patientTimeout replaces the drill's 1 s during planned work: a restarting master slows the others down.
+const patientTimeout = 3 * time.Second
+
+// asTheyAre makes the probes behave like real clients. A long-lived client may reach an API
+// server that is shutting down, and retries after 1 s as client-go does. A new connection
+// never reaches one.
+func asTheyAre(c *probe.Config) {
+	c.Patient = c.Kind == probe.LongLived
+	c.Timeout = patientTimeout
+}
