@@ -8,7 +8,7 @@ import (
 	"k8s.io/apimachinery/pkg/util/version"
 )
 
-// catalogs are recorded from the real programs, one for each tested minor:
+// catalogs are recorded from the real programs, one for each tested minor and the next:
 //
 //	go test -tags e2e ./templates/settings -run Catalog -long -record
 //
@@ -42,6 +42,14 @@ func catalogOf(release *version.Version) *catalog {
 	return c
 }
 
+// knownBefore reports whether the minor before has a gate. No patch brings a dropped one back.
+func (k *checker) knownBefore(gate string) (known bool) {
+	if before := catalogOf(k.release.SubtractMinor(1)); before != nil {
+		_, known = before.Gates[gate]
+	}
+	return known
+}
+
 // gate checks one feature gate of Kubernetes.
 func (k *checker) gate(path, name string, on bool) {
 	if k.catalog == nil {
@@ -49,7 +57,7 @@ func (k *checker) gate(path, name string, on bool) {
 	}
 	locked, known := k.catalog.Gates[name]
 	report := k.refuseAt
-	if k.release.Patch() > k.catalog.Patch { // a patch release sometimes adds or unlocks one
+	if k.release.Patch() > k.catalog.Patch && (known || !k.knownBefore(name)) { // a patch release sometimes adds or unlocks one
 		report = k.warnAt
 	}
 	release := fmt.Sprintf("Kubernetes 1.%d.%d", k.release.Minor(), k.catalog.Patch)

@@ -5,10 +5,13 @@ import (
 	"strings"
 	"testing"
 
+	"k8s.io/apimachinery/pkg/util/version"
+
 	"github.com/ha-install/ha-install/inventory"
 	"github.com/ha-install/ha-install/inventory/strictyaml"
 	"github.com/ha-install/ha-install/templates"
 	"github.com/ha-install/ha-install/templates/kubeadm"
+	"github.com/ha-install/ha-install/test/lab"
 )
 
 func wantOne(t *testing.T, about string, issues []inventory.Issue, text string) {
@@ -52,6 +55,38 @@ func TestWarnings(t *testing.T) {
 		refused, warnings := Check(s.parse(t, "v1.36.99"))
 		if wantOne(t, s.String(), warnings, want); len(refused) > 0 {
 			t.Errorf("%s: refused: %v", s, refused)
+		}
+	}
+}
+
+func TestTheNextMinorRefusesTheGatesThatItDropped(t *testing.T) {
+	next, dropped := catalogOf(version.MustParseSemantic(lab.NextVersion)), 0
+	for gate := range catalogOf(version.MustParseSemantic(lab.DefaultVersion)).Gates {
+		if _, kept := next.Gates[gate]; !kept {
+			dropped++
+			// A patch may add a gate, but brings no dropped one back.
+			for _, release := range []string{lab.NextVersion, strings.TrimSuffix(lab.NextVersion, "0") + "9"} {
+				refused, _ := Check(setup{api: "feature-gates=" + gate + "=true"}.parse(t, release))
+				wantOne(t, release+" "+gate, refused, "has no feature gate")
+			}
+		}
+	}
+	if dropped == 0 {
+		t.Error("the catalogs differ in no gate")
+	}
+}
+
+func TestKeyAlgorithmsOfTheKubelet(t *testing.T) {
+	for fields, want := range map[string]string{
+		"clientCertificateKeyAlgorithm: RSA-3072":                               "",
+		"clientCertificateKeyAlgorithm: 3072":                                   "want one of",
+		"serverCertificateKeyAlgorithm: ML-DSA-65":                              "VersionTLS13",
+		"serverCertificateKeyAlgorithm: ML-DSA-65, tlsMinVersion: VersionTLS13": "",
+	} {
+		if refused, _ := Check(setup{kubelet: fields}.parse(t, "v1.38.0")); want != "" {
+			wantOne(t, fields, refused, want)
+		} else if len(refused) > 0 {
+			t.Errorf("%s: %v", fields, refused)
 		}
 	}
 }
