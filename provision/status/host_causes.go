@@ -54,6 +54,9 @@ func (d hostDiagnosis) causes() []Cause {
 	if d.h.isBare() {
 		return []Cause{d.bare()}
 	}
+	if d.h.APIServer != OK && d.missedRollback() {
+		return []Cause{d.cause("rollback-missed", "it was away when an interrupted "+d.h.files.Note.Verb+" was rolled back").fixedBy("ha-install recover INVENTORY")}
+	}
 	if was := d.h.nodeFacts.otherAddress; was != "" {
 		if d.h.files.NoNode && d.h.Role == inventory.RoleWorker { // it has no files that could move
 			return []Cause{d.cause("not-installed", "it has lost its files, and its Node still has the address "+was).fixedBy(applyCommand)}
@@ -75,6 +78,14 @@ func (d hostDiagnosis) causes() []Cause {
 		return sure
 	}
 	return vague[:min(len(vague), 1)]
+}
+
+// missedRollback reports whether the host still takes part in a restore that the others have abandoned.
+func (d hostDiagnosis) missedRollback() bool {
+	own := d.h.files.Note
+	return own != nil && !own.Abandoned && slices.ContainsFunc(d.st.Hosts, func(h HostStatus) bool {
+		return h.files.Note != nil && h.files.Note.Abandoned && h.files.Note.Token == own.Token
+	})
 }
 
 // isBare reports whether a control plane node was found without any certificate.

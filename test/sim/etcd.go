@@ -38,6 +38,9 @@ type etcdState struct {
 	unpacked int               // number of data directories unpacked from snapshots
 	made     map[uint64]string // the unpacked directory that each member has voted with
 
+	before    *formerCluster // the one that the restore has replaced
+	abandoned string         // token of a restore that was rolled back
+
 	compacted int64 // up to this revision
 	space     space
 

@@ -6,6 +6,8 @@ import (
 	"maps"
 	"slices"
 	"strings"
+
+	"github.com/ha-install/ha-install/test/kubeapi"
 )
 
 // Paths that must match those in the product's restore scripts.
@@ -148,6 +150,26 @@ func (h *Host) kept() []string {
 	return all
 }
 
+// formerCluster is what the data that a restore has moved aside holds. It is never changed.
+type formerCluster struct {
+	etcd etcdState
+	api  *kubeapi.Server
+}
+
+// abandon returns to the former cluster, if a member of this restore has started.
+func (w *World) abandon(token string) {
+	e := w.etcd
+	if w.etcd.abandoned = token; e.token != token {
+		return
+	}
+	if len(e.made) > len(e.members)/2 {
+		w.accuse("a restore is rolled back although a quorum of its members has run")
+	}
+	w.etcd, w.API = e.before.etcd.clone(), e.before.api.Clone()
+	w.etcd.abandoned = token
+	control(w.API)
+}
+
 // RollBack puts back the marked data, if any, and the static pods. It then starts the kubelet.
 func (h *Host) RollBack(kept, mark string) error {
 	for _, dir := range h.kept() {
@@ -156,6 +178,7 @@ func (h *Host) RollBack(kept, mark string) error {
 				return h.failure([]string{"mv", dir}, 1, memberDir+" is still there")
 			}
 			h.Rename(dir, memberDir)
+			h.w.abandon(mark)
 			break
 		}
 	}
@@ -226,7 +249,7 @@ func (h *Host) Place(config, kept string, names []string) []func() error {
 func (h *Host) adopt() {
 	mark, ok := h.Files[memberDir+restoreMark]
 	token := string(mark.Content)
-	if !ok || h.etcdHas != h.data() {
+	if !ok || h.etcdHas != h.data() || token == h.w.etcd.abandoned {
 		return
 	}
 	defer h.vote()
@@ -245,6 +268,7 @@ func (h *Host) adopt() {
 		e.members = append(e.members, &member{id: idOf(token, name), name: name, peerURL: url})
 	}
 	e.space = h.w.etcd.space.restored(e.members)
+	e.before = &formerCluster{h.w.etcd.clone(), h.w.API.Clone()}
 	h.w.etcd = e
 	if h.w.Stored != nil {
 		h.w.API = h.w.Stored.Clone()

@@ -69,6 +69,7 @@ func (s *State) Differs(other *State, same func(path string) string) string {
 // found returns the observable state, with placeholders for random content.
 func (s *State) found(same func(path string) string) map[string]any {
 	etcd := s.etcd.clone()
+	etcd.before = nil
 	etcd.leases = 0 // only tests count them
 	all := map[string]any{"etcd": etcd, "api": s.api.Snapshot(), "may end": s.mayEnd,
 		"broken": s.audits.broken, "quorum": s.audits.quorum, "VIP held": s.audits.held}

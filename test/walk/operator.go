@@ -162,7 +162,7 @@ func (o *Operator) Run(line string, file *inventory.Cluster, kill Kill) error {
 		outcome = strings.Join(strings.Fields(err.Error()), " ")
 	}
 	o.note("%s  # %.200s", strings.Replace(line, "INVENTORY", o.nameOf(file), 1), outcome)
-	if o.changed = differs(before, o.snapshot(), expiries); o.changed && errors.As(err, new(*failure.ConflictError)) {
+	if o.changed = differs(before, o.snapshot(), expiries); o.changed && isRefusal(err) {
 		o.wrong("it refused after it had changed the cluster: %v\n%.100q", err, added(before, o.snapshot()))
 	}
 	if now := o.restoreNote(); now.Token != note.Token {
@@ -178,6 +178,13 @@ func (o *Operator) Run(line string, file *inventory.Cluster, kill Kill) error {
 	}
 	o.check()
 	return err
+}
+
+// isRefusal is false for a restore that has finished, and says so, but whose backup has an older pod
+// network. That ends with a refusal's exit code, which is released.
+func isRefusal(err error) bool {
+	var conflict *failure.ConflictError
+	return errors.As(err, &conflict) && !strings.HasPrefix(conflict.What, "the data is restored, but ")
 }
 
 func (o *Operator) execute(c command, line string, file *inventory.Cluster, kill Kill) error {

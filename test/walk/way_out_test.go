@@ -268,6 +268,27 @@ func TestStatusNamesAWayOut(t *testing.T) {
 	})
 }
 
+// The kills fall before, into and after the start of the first new member.
+func TestAMasterMissesTheRollbackOfARestore(t *testing.T) {
+	t.Parallel()
+	var rows []sequence
+	for _, point := range []int{6, 10, 13} {
+		for _, returns := range []bool{false, true} {
+			rows = append(rows, sequence{fmt.Sprint(point, " changes, returns ", returns), threeMasters, func(_ *testing.T, o *Operator) {
+				restore := "restore INVENTORY --from " + o.Backup()
+				o.killAfter(restore, "exchange")
+				_ = o.Run("ha-install "+restore, o.Current(), Kill{Point: point}) // it is killed
+				o.PowerOff("cp-1")
+				o.must("recover INVENTORY --lost cp-1")
+				if returns {
+					o.PowerOn("cp-1")
+				}
+			}})
+		}
+	}
+	takeAll(t, rows)
+}
+
 func TestAHostMovesWhileABalancerIsHalfOutOfService(t *testing.T) {
 	t.Parallel()
 	var rows []sequence
