@@ -100,6 +100,7 @@ func (m Machine) emulatorCommand(disk, dir string) ([]string, error) {
 		kernel = "root=/dev/vda ro console=ttyAMA0"
 	}
 	kernel += " quiet mitigations=off" // an emulator does not speculate, and the guards slow it down
+	kernel += " no_timer_check"        // on a busy machine the first ticks come late, and the kernel panics
 	if m.SELinux {
 		kernel += " security=selinux"
 	}
