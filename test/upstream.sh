@@ -25,7 +25,9 @@ older=${FROM:-$(grep '^var TestedVersions' inventory/versions.go | grep -oE 'v1[
 sed "s/^    version: .*/    version: $older/" "$new" >"$old"
 [ -z "${TO:-}" ] || sed -i "s/^    version: .*/    version: $TO/" "$new"
 
-ha software check "$new"
+# One download of one platform must not hide the rest. The lab's mirror always fails this, for its stand-ins.
+checked=0
+ha software check "$new" || checked=$?
 ha apply --yes "$old"
 ha plan "$old" # exits with 2 if a second apply would change anything
 ha apply --yes "$old"
@@ -37,3 +39,5 @@ kubectl delete configmap restored
 ha restore --confirm lab --from "$work"/kept/lab/2* "$new"
 kubectl get configmap restored
 ha status "$new"
+[ "$checked" = 0 ] || echo "== only software check has failed, above" >&2
+exit "$checked"
