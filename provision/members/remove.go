@@ -14,6 +14,7 @@ import (
 	"github.com/ha-install/ha-install/provision/cordon"
 	"github.com/ha-install/ha-install/provision/etcd"
 	"github.com/ha-install/ha-install/provision/failure"
+	"github.com/ha-install/ha-install/provision/internal/hold"
 	"github.com/ha-install/ha-install/provision/internal/rejoin"
 	"github.com/ha-install/ha-install/provision/kube"
 	"github.com/ha-install/ha-install/provision/layout"
@@ -125,6 +126,10 @@ func (r *removal) stages() []phase.Stage {
 	}
 	if r.current.Cluster.Balances(r.leaving) {
 		stages = append(stages, phase.One(balancer.Retire(r.current.Session, r.leaving, balancer.OneVIPHolder(r.remaining))))
+	} else if hold.HasKeepalived(r.current.Cluster, r.leaving) { // it would take a former VIP once its peers forget it
+		retire := balancer.RetireFormer(r.current.Session, r.current.Cluster)
+		retire.Phases = slices.DeleteFunc(retire.Phases, func(p phase.Phase) bool { return p.Host != r.leaving.Name })
+		stages = append(stages, retire)
 	}
 	return append(append(stages, rejoin.UpdateBalancers(r.remaining)...),
 		phase.One(r.removeMember()),

@@ -265,9 +265,10 @@ func (o *Operator) restoreNote() (newest state.RestoreNote) {
 // check reports each of the simulator's complaints once.
 func (o *Operator) check() {
 	complaints := append(o.World.Violations(), o.World.Lost()...)
+	stored := o.World.API.Get("secrets", "shop", "password") != nil // a reset ends it
 	for _, name := range o.World.MostRecent() {
 		keys, _ := o.World.Host(name).EncryptionKeys()
-		if key := o.World.EncryptedWith("shop/password"); len(keys) > 0 && !o.rebuilt && !slices.Contains(keys, key) {
+		if key := o.World.EncryptedWith("shop/password"); len(keys) > 0 && stored && !o.rebuilt && !slices.Contains(keys, key) {
 			complaints = append(complaints, name+" cannot read the tenant's Secret")
 		}
 	}

@@ -245,10 +245,13 @@ func TestStatusNamesAWayOut(t *testing.T) {
 			o.refuses("reboot INVENTORY", o.Current(), "cp-1 has no balancer")
 		}},
 		{"and a former VIP sends no clients to a blocked member", Layouts[3], func(_ *testing.T, o *Operator) {
-			o.Edit(func(c *inventory.Cluster) {
-				c.Spec.Endpoint, c.Spec.LoadBalancer = inventory.Endpoint{Host: "127.0.0.1", Port: 7500}, inventory.LoadBalancer{Mode: inventory.BalancerLocal}
-			})
+			o.Edit(balanceLocally)
 			o.must("migrate endpoint INVENTORY", "etcd defragment --all INVENTORY")
+		}},
+		{"and a master that leaves does not take a former VIP", Layouts[4], func(_ *testing.T, o *Operator) {
+			o.Edit(balanceLocally)
+			o.must("migrate endpoint INVENTORY", "remove INVENTORY cp-2")
+			o.Drop("cp-2")
 		}},
 		{"when a worker moves after a reset has cleaned it", Layouts[6], func(_ *testing.T, o *Operator) {
 			for point := 1; o.World.Host("w-1").Files[kubehost.KubeletConf].Content != nil; point++ {
@@ -305,4 +308,8 @@ func TestAHostMovesWhileABalancerIsHalfOutOfService(t *testing.T) {
 		o.Renumber("w-1")
 		o.must("migrate addresses INVENTORY")
 	}}))
+}
+
+func balanceLocally(c *inventory.Cluster) {
+	c.Spec.Endpoint, c.Spec.LoadBalancer = inventory.Endpoint{Host: "127.0.0.1", Port: 7500}, inventory.LoadBalancer{Mode: inventory.BalancerLocal}
 }
