@@ -37,7 +37,7 @@ func probeRate() int {
 }
 
 // crowdedRate is for clients beside work that fills two cores by itself, such as a drill under a
-// database, Cilium's compilers, or a boot of all hosts.
+// database, Cilium's compilers, or a boot of all hosts. Those drills also get a tenth of the usual lookups.
 const crowdedRate = 5
 
 func fewWrites(c *probe.Config) { c.Rate = crowdedRate }
