@@ -30,9 +30,9 @@ func TestSamplesReachEveryPointInTime(t *testing.T) {
 	}
 	for commit := range 100 {
 		t.Setenv("HA_INSTALL_SAMPLE", fmt.Sprint(commit))
-		few := SamplePoints(all)
-		if len(slices.Compact(slices.Clone(few))) != FewPoints || !slices.Equal(few, SamplePoints(all)) {
-			t.Fatalf("sample %d is %v, and then %v", commit, few, SamplePoints(all))
+		few := scenario.SamplePoints(all)
+		if len(slices.Compact(slices.Clone(few))) != scenario.FewPoints || !slices.Equal(few, scenario.SamplePoints(all)) {
+			t.Fatalf("sample %d is %v, and then %v", commit, few, scenario.SamplePoints(all))
 		}
 		for _, point := range few {
 			tried[point] = true
