@@ -48,12 +48,29 @@ func (r *InPlace) backupCurrentData() phase.Phase {
 	}
 }
 
+// endpointMoves is true during an interrupted change of the endpoint. Its new balancers may not exist yet,
+// and it waits for the restore.
+func (r *InPlace) endpointMoves() bool {
+	return r.EndpointChange() != nil && r.EndpointChange().Stage == state.EndpointMoving
+}
+
+// readmit leaves the drains to such a change if its balancers cannot all be asked.
+func (r *InPlace) readmit() phase.Phase {
+	p := balancer.ReadmitAll(r.Session)
+	if noneDrained := p.Done; r.endpointMoves() {
+		p.Done = func(ctx context.Context) (bool, error) {
+			done, err := noneDrained(ctx)
+			return done || err != nil, ctx.Err()
+		}
+	}
+	return p
+}
+
 // verifyRestored runs apply's final checks. If a master was lost since the restore started,
 // it checks only the remaining hosts.
 func (r *InPlace) verifyRestored() phase.Phase {
 	p := controlplane.Verify(r.Kit)
-	// The new endpoint of an interrupted change may not exist yet, and that change waits for the restore.
-	moving := r.EndpointChange() != nil && r.EndpointChange().Stage == state.EndpointMoving
+	moving := r.endpointMoves()
 	if r.PartialResume == nil && !moving {
 		return p
 	}

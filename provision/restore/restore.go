@@ -72,7 +72,7 @@ func (r *InPlace) Stages() []phase.Stage {
 		phase.InParallel(masters, r.repairMaster), // it must have its taints before a scheduler runs
 		phase.InParallel(masters, r.StartControllers),
 		phase.InParallel(r.Cluster.Workers(), r.RestartKubelet),
-		phase.One(afterAPIStart(balancer.ReadmitAll(r.Session))),
+		phase.One(afterAPIStart(r.readmit())),
 		phase.InParallel(r.Cluster.Nodes(), r.repairNetwork),
 	}, r.renewNetwork(), []phase.Stage{
 		phase.One(afterAPIStart(controlplane.StoreClusterStateExisting(r.Session))),

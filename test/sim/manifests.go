@@ -1,6 +1,7 @@
 package sim
 
 import (
+	"slices"
 	"strings"
 
 	corev1 "k8s.io/api/core/v1"
@@ -52,6 +53,10 @@ func etcdArg(document, name string) string {
 
 // ControlPlane simulates `kubeadm init phase control-plane all`.
 func (h *Host) ControlPlane(config string) error {
+	return h.writeManifests(config, controlPlaneComponents...)
+}
+
+func (h *Host) writeManifests(config string, components ...string) error {
 	var of v1beta4.ClusterConfiguration
 	if err := yaml.Unmarshal([]byte(h.document(config, "ClusterConfiguration")), &of); err != nil {
 		return err
@@ -59,6 +64,9 @@ func (h *Host) ControlPlane(config string) error {
 	for component, extra := range map[string]v1beta4.ControlPlaneComponent{
 		"kube-apiserver": of.APIServer.ControlPlaneComponent, "kube-controller-manager": of.ControllerManager, "kube-scheduler": of.Scheduler,
 	} {
+		if !slices.Contains(components, component) {
+			continue
+		}
 		command := []string{component}
 		switch component {
 		case "kube-apiserver":

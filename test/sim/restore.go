@@ -229,7 +229,7 @@ func (h *Host) Place(config, kept string, names []string) []func() error {
 			}
 			h.Rename(kept+"/kube-"+name+".yaml", at)
 			if _, ok := h.Files[at]; !ok {
-				if err := h.manifest("kube-"+name, []string{"kube-" + name}, h.versionIn(config)); err != nil {
+				if err := h.writeManifests(config, "kube-"+name); err != nil {
 					return err
 				}
 			}

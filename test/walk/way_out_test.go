@@ -52,6 +52,11 @@ func TestStatusNamesAWayOut(t *testing.T) {
 			o.killAfter("migrate endpoint INVENTORY", "cp-1: names")
 			o.must("restore INVENTORY --from " + from)
 		}},
+		{"after a restore while the masters get their balancers", threeMasters, func(_ *testing.T, o *Operator) {
+			o.toVIPOnMasters()
+			o.killAfter("migrate endpoint INVENTORY", "cp-1: names")
+			o.must("restore INVENTORY --from " + o.Backup())
+		}},
 		{"when the inventory is ahead of the cluster", threeMasters, func(_ *testing.T, o *Operator) {
 			o.Edit(useCilium)
 			o.Reinstall("cp-2")
