@@ -123,8 +123,8 @@ func TestStatusNamesAWayOut(t *testing.T) {
 			o.PowerOff("cp-2")
 		}},
 		{"when a reboot has stopped at a master that was half removed", Layouts[4], func(_ *testing.T, o *Operator) {
-			o.killAfter("remove INVENTORY cp-4", "retire")
 			o.killAfter("reboot INVENTORY", "record")
+			o.killAfter("remove INVENTORY cp-4", "retire")
 		}},
 		{"and two masters do not begin to add IPv6", threeMasters, func(_ *testing.T, o *Operator) {
 			o.must("remove --force INVENTORY cp-3")
