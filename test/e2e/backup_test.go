@@ -15,6 +15,7 @@ import (
 
 	"github.com/ha-install/ha-install/provision/backup"
 	"github.com/ha-install/ha-install/provision/boot"
+	"github.com/ha-install/ha-install/provision/probe"
 	"github.com/ha-install/ha-install/provision/units"
 )
 
@@ -33,7 +34,7 @@ func backups(t *testing.T) {
 	}
 	create := []string{"backup", "create", "-o", "json", "--directory", dir, "--recipient", id.Recipient().String(), path}
 
-	ps := startProbes(t, kubeconfigOf(t, path))
+	ps := startProbes(t, kubeconfigOf(t, path), func(c *probe.Config) { c.Rate = plannedRate() })
 	r := ha(t, create...)
 	ps.await(t, 20, 30*time.Second)
 	for _, report := range ps.stop(t, "backup under load") {

@@ -48,7 +48,7 @@ func startProbes(t *testing.T, kubeconfig string, change ...func(*probe.Config))
 	}
 	var ps probes
 	for _, kind := range []probe.Kind{probe.NewConnection, probe.LongLived} {
-		config := probe.Config{REST: endpoint, Rate: probeRate(), Kind: kind}
+		config := probe.Config{REST: endpoint, Rate: fullRate, Kind: kind}
 		for _, f := range change {
 			f(&config)
 		}

@@ -27,11 +27,14 @@ const databaseGapLimit = 15 * time.Second
 // cores. TestStatusAnswersInTime checks the five-second promise on a fake clock.
 const statusLimit = 9 * time.Second
 
-// probeRate is the writes a second of each probe. To serve the drill's 20, the hosts need three quarters
+// fullRate is the writes a second of each probe, as in a drill.
+const fullRate = 20
+
+// plannedRate is for planned work, which may fail no write. To serve the full rate, the hosts need three quarters
 // of two cores, and a booting master takes half. Requests then time out, whatever ha-install does.
-func probeRate() int {
+func plannedRate() int {
 	if runtime.NumCPU() > 2 {
-		return 20
+		return fullRate
 	}
 	return 10
 }
@@ -50,5 +53,5 @@ const patientTimeout = 3 * time.Second
 // never reaches one.
 func asTheyAre(c *probe.Config) {
 	c.Patient = c.Kind == probe.LongLived
-	c.Timeout = patientTimeout
+	c.Timeout, c.Rate = patientTimeout, min(c.Rate, plannedRate())
 }

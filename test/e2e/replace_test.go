@@ -10,6 +10,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/ha-install/ha-install/provision/probe"
 )
 
 // newcomer is the spare host that replaces the first master.
@@ -82,20 +84,26 @@ func through(t *testing.T, path, what string, lose func(), args ...string) resul
 // throughBy is through with a custom run function, which may run the program several times.
 func throughBy(t *testing.T, path, what string, lose func(), run func(args ...string) result, args ...string) result {
 	t.Helper()
-	kubeconfig := kubeconfigOf(t, path)
+	ps := startProbes(t, kubeconfigOf(t, path), asTheyAre)
 	if lose != nil {
-		ps := startProbes(t, kubeconfig, asTheyAre)
 		lose()
-		ps.await(t, probeRate()*int(gapLimit().Seconds()), time.Minute)
-		ps.stop(t, "the loss before the "+what)
 	}
-	ps := startProbes(t, kubeconfig, asTheyAre)
+	settled := time.Now().Add(gapLimit())
 	args = append(args, "-o", "json")
 	if args[0] != "apply" { // apply takes no backup
 		args = append(args, "--backup-directory", t.TempDir())
 	}
 	r := run(args...)
-	ps.unnoticed(t, what)
+	if lose == nil {
+		ps.unnoticed(t, what)
+	} else {
+		ps.await(t, 40, time.Minute)
+		for _, report := range ps.stop(t, what) {
+			if i := slices.IndexFunc(report.Failures, func(f probe.Failure) bool { return f.At.After(settled) }); i >= 0 {
+				t.Errorf("%s: a write failed more than %s after the loss: %v", what, gapLimit(), report.Failures[i])
+			}
+		}
+	}
 	r.want(t, 0)
 	t.Logf("%s: %s", what, r.took.Round(100*time.Millisecond))
 	for _, span := range spansOf(t, r) {

@@ -265,7 +265,8 @@ func (o *Operator) restoreNote() (newest state.RestoreNote) {
 // check reports each of the simulator's complaints once.
 func (o *Operator) check() {
 	complaints := append(o.World.Violations(), o.World.Lost()...)
-	stored := o.World.API.Get("secrets", "shop", "password") != nil // a reset ends it
+	stored := o.World.API.Get("secrets", "shop", "password") != nil || // only a reset may end it
+		!slices.ContainsFunc(o.steps, func(s Step) bool { return strings.HasPrefix(s.Line, "ha-install reset ") })
 	for _, name := range o.World.MostRecent() {
 		keys, _ := o.World.Host(name).EncryptionKeys()
 		if key := o.World.EncryptedWith("shop/password"); len(keys) > 0 && stored && !o.rebuilt && !slices.Contains(keys, key) {
