@@ -51,7 +51,7 @@ func (rc *recovery) fenceOldCluster(r *restore.InPlace) []phase.Stage {
 func (rc *recovery) fence(out *etcddata.Rebuild, ih inventory.Host) phase.Phase {
 	p := out.Stop(ih)
 	p.Name = "fence"
-	if !rc.fullInventory.Balances(ih) {
+	if c := rc.fullInventory; !c.Balances(ih) && (c.Former() == nil || !c.Former().Balances(ih)) {
 		return p
 	}
 	stop, retire := p, balancer.Retire(rc.Session, ih)

@@ -258,6 +258,20 @@ func TestStatusNamesAWayOut(t *testing.T) {
 			o.must("migrate endpoint INVENTORY", "remove INVENTORY cp-2")
 			o.Drop("cp-2")
 		}},
+		{"nor does one that a recovery leaves out", Layouts[3], func(t *testing.T, o *Operator) {
+			o.Edit(balanceLocally)
+			o.must("migrate endpoint INVENTORY")
+			o.PowerOff("cp-3")
+			for _, file := range []string{"manifests/etcd.yaml", "pki/etcd/ca.crt"} {
+				delete(o.World.Host("cp-2").Files, "/etc/kubernetes/"+file)
+			}
+			o.PowerOff("cp-2")
+			o.PowerOn("cp-2")
+			o.must("recover INVENTORY --lost cp-3 --way survivor")
+			if o.runs("cp-2", "keepalived") {
+				t.Error("cp-2 can still take the former VIP")
+			}
+		}},
 		{"when a worker moves after a reset has cleaned it", Layouts[6], func(_ *testing.T, o *Operator) {
 			for point := 1; o.World.Host("w-1").Files[kubehost.KubeletConf].Content != nil; point++ {
 				_ = o.Run("ha-install reset INVENTORY", o.Current(), Kill{Point: point}) // it is killed
