@@ -30,12 +30,9 @@ func formerVIPHosts(c *inventory.Cluster) []inventory.Host {
 // formerViews asks the balancers of a former VIP. They are on their way out, so one that does not
 // answer holds nothing up.
 func formerViews(ctx context.Context, s *session.Session) map[string]haproxy.View {
-	views := map[string]haproxy.View{}
-	for _, ih := range s.Connected(formerVIPHosts(s.Cluster)) {
-		if v, err := APIServerBackend.ReadState(ctx, s.On(ih.Name)); err == nil {
-			views[ih.Name] = v
-		}
-	}
+	views, _ := session.Gather(ctx, s, s.Connected(formerVIPHosts(s.Cluster)), func(ctx context.Context, _ inventory.Host, h host.Host) (haproxy.View, error) {
+		return APIServerBackend.ReadState(ctx, h)
+	})
 	return views
 }
 
