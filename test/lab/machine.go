@@ -101,6 +101,8 @@ func (m Machine) emulatorCommand(disk, dir string) ([]string, error) {
 	}
 	kernel += " quiet mitigations=off" // an emulator does not speculate, and the guards slow it down
 	kernel += " no_timer_check"        // on a busy machine the first ticks come late, and the kernel panics
+	kernel += " tsc=reliable"          // else every look at the clock is a system call and an emulated device
+	kernel += " norandmaps"            // a program at the same addresses need not be translated again
 	if m.SELinux {
 		kernel += " security=selinux"
 	}
