@@ -27,6 +27,10 @@ func (e *CrashError) Error() string {
 const (
 	// readEvery keeps a wait from loading the host that it waits for.
 	readEvery = 3 * time.Second
+	// A read starts dozens of processes. A slow host rests for restFactor times as long as that took
+	// it, or the reads would starve the components that the wait is for.
+	restFactor  = 5
+	longestRest = 2 * time.Minute
 	// patience is how long runs must go on failing to make a loop. The kubelet starts the second
 	// run at once, the third after ten seconds, and the fourth only after thirty.
 	patience = 8 * time.Second
@@ -42,6 +46,7 @@ type Watch struct {
 	since      time.Time
 	components []Component
 	read       time.Time
+	rest       time.Duration // after that read
 	// firstFailure is when each component's first failed run began. The kubelet soon deletes its log.
 	firstFailure map[Component]time.Time
 	// firstMount is the first Finding.mountFailed of each component, for as long as it has one.
@@ -58,13 +63,16 @@ func NewWatch(since time.Time, components ...Component) *Watch {
 // Otherwise it returns nil, also if the host did not answer.
 // It asks the host at most every three seconds, so it can be called in every round of a wait.
 func (w *Watch) Check(ctx context.Context, h host.Reader) error {
-	if time.Since(w.read) < readEvery {
+	if time.Since(w.read) < max(readEvery, w.rest) {
 		return nil
 	}
 	// Measured before the round trip, so that a slow link cannot make an earlier run count.
 	window := time.Since(w.since)
-	findings, _ := Read(ctx, h, w.components...)
-	w.read = time.Now()
+	findings, err := Read(ctx, h, w.components...)
+	w.read, w.rest = time.Now(), 0
+	if err == nil || ctx.Err() != nil { // any other error may be that of a host that boots
+		w.rest = min(restFactor*(time.Since(w.since)-window), longestRest)
+	}
 	for _, f := range findings {
 		if w.hopeless(f, window) || w.unmountable(f) {
 			return &CrashError{f}

@@ -75,6 +75,30 @@ func TestAWaitEndsOnlyWhenItIsHopeless(t *testing.T) {
 	}
 }
 
+func TestAWaitLeavesASlowHostMostOfItsTime(t *testing.T) {
+	for _, takes := range []time.Duration{time.Second, 5 * time.Second, 20 * time.Second} {
+		synctest.Test(t, func(t *testing.T) {
+			since, busy := time.Now(), time.Duration(0)
+			h := logHost{output: func() string {
+				time.Sleep(takes)
+				busy += takes
+				if time.Since(since) < 20*time.Minute {
+					return apiServerLog
+				}
+				return apiServerLog + podRun(time.Now(), "", badFlag)
+			}}
+			for w := NewWatch(since, APIServer); w.Check(t.Context(), h) == nil; time.Sleep(time.Second) {
+				if time.Since(since) > 23*time.Minute {
+					t.Fatalf("reads of %s missed the crash", takes)
+				}
+			}
+			if waited := time.Since(since); busy > waited/5 {
+				t.Errorf("reads of %s took %s of %s", takes, busy, waited)
+			}
+		})
+	}
+}
+
 func TestAWaitEndsWhenAHostPathStaysMissing(t *testing.T) {
 	const (
 		static, tenant = "0123456789abcdef0123456789abcdef", "01234567-89ab-cdef-0123-456789abcdef"
