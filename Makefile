@@ -15,8 +15,9 @@ export HA_INSTALL_CACHE ?= $(HOME)/.cache/ha-install
 export PATH := $(HA_INSTALL_CACHE)/go/bin:$(PATH):/usr/local/go/bin:$(HA_INSTALL_CACHE)/helm/bin
 export GOTOOLCHAIN ?= auto
 export CGO_ENABLED := 0
-# Programs, tests and the lab's software share flags, and so share the build cache.
-export GOFLAGS := $(strip $(shell PATH=$(PATH) go env GOFLAGS 2>/dev/null) -trimpath)
+# Programs, tests and the lab's software share flags, and so share the build cache. The compiler writes no
+# debugging data, which the linker would drop, and takes one thread, as other packages keep the cores busy.
+export GOFLAGS := $(strip $(shell PATH=$(PATH) go env GOFLAGS 2>/dev/null) -trimpath '-gcflags=all=-dwarf=false -c=1')
 
 # The browser driver and the terminal emulator are a separate module.
 VIEWERS := test/viewers/tools

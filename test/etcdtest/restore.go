@@ -131,9 +131,9 @@ func etcdutl(t testing.TB) string {
 	if err != nil {
 		t.Fatal(err)
 	}
-	build := exec.Command("go", "build", "-mod=readonly", "-trimpath", "-buildvcs=false", "-o", into, "go.etcd.io/etcd/etcdutl/v3")
+	build := exec.Command("go", "build", "-mod=readonly", "-trimpath", "-buildvcs=false", "-ldflags=-s", "-o", into, "go.etcd.io/etcd/etcdutl/v3")
 	build.Dir = filepath.Join(strings.TrimSpace(string(dir)), "test", "etcdtest", "etcdutl")
-	build.Env = append(os.Environ(), "CGO_ENABLED=0", "GOWORK=off", "GOFLAGS=")
+	build.Env = append(os.Environ(), "CGO_ENABLED=0", "GOWORK=off")
 	if out, err := build.CombinedOutput(); err != nil {
 		t.Fatalf("build etcdutl: %v\n%s", err, out)
 	}

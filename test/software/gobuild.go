@@ -155,7 +155,7 @@ const compilersMemory = "400"
 func (w *workshop) goCommand(ctx context.Context, c component, dir string, arguments ...string) *exec.Cmd {
 	cmd := exec.CommandContext(ctx, "go", arguments...)
 	cmd.Dir = dir
-	cmd.Env = append(os.Environ(), "CGO_ENABLED=0", "GOOS=linux", "GOARCH="+w.arch, "GOWORK=off", "GOTOOLCHAIN=auto", "GOFLAGS=", "GOGC="+compilersMemory)
+	cmd.Env = append(os.Environ(), "CGO_ENABLED=0", "GOOS=linux", "GOARCH="+w.arch, "GOWORK=off", "GOTOOLCHAIN=auto", "GOGC="+compilersMemory)
 	if c.cgoTags != "" {
 		cmd.Env = slices.Concat(cmd.Env, []string{"CGO_ENABLED=1"}, w.crossCompiler())
 	}
