@@ -206,10 +206,29 @@ func (r *Runner) done(ctx context.Context, p *Phase) (bool, error) {
 	ctx, cancel := r.stoppableContext(checking(withIdle(ctx), true), 0)
 	defer cancel()
 	done, err := p.Done(ctx)
+	for began := time.Now(); r.mayPass(err) && time.Since(began) < hiccup && Pause(ctx, time.Second); {
+		Await(ctx, "an answer: "+err.Error())
+		done, err = p.Done(ctx)
+	}
 	if err != nil {
 		return false, r.stoppedOr(ctx, &Error{p.ID(), "done", err})
 	}
 	return done, nil
+}
+
+// hiccup is how long Done is asked again after a transient error.
+const hiccup = time.Minute
+
+// transient marks the error of a server that may only be busy.
+type transient interface {
+	error
+	Transient()
+}
+
+// mayPass reports whether the run's own changes may have caused the error. Before the first one, a run fails at once.
+func (r *Runner) mayPass(err error) bool {
+	_, is := errors.AsType[transient](err)
+	return is && r.Tally().Changed > 0
 }
 
 func (r *Runner) act(ctx context.Context, p *Phase) error {

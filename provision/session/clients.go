@@ -61,8 +61,17 @@ func (s *Session) AnyAPI(ctx context.Context) (*kube.Client, error) {
 	if len(seen) == 0 {
 		return nil, errors.New("no control plane host is reachable")
 	}
-	return nil, fmt.Errorf("no API server is ready: %w", phase.Join(seen...))
+	return nil, unreadyError{phase.Join(seen...)}
 }
+
+type unreadyError struct{ seen error }
+
+func (e unreadyError) Error() string { return "no API server is ready: " + e.seen.Error() }
+
+func (e unreadyError) Unwrap() error { return e.seen }
+
+// Transient makes the runner ask again: a node that joins can keep a small master busy for a while.
+func (unreadyError) Transient() {}
 
 // Endpoint is the address that clients use for the API, "host:port".
 func (s *Session) Endpoint() string { return s.Cluster.Spec.Endpoint.Address() }
