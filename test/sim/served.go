@@ -78,6 +78,7 @@ func (w *World) Write() {
 	if !w.quorate() {
 		return
 	}
+	w.leader() // elections are lazy, and the kubelets report after them
 	w.etcd.revision++
 	voting, _ := w.connectedVoters()
 	for _, h := range w.hosts {
