@@ -146,7 +146,7 @@ func (o *Operator) follow(line string) string {
 		o.dropGone(line)
 		return ""
 	}
-	if gone := toDelete.FindStringSubmatch(err.Error()); gone != nil && strings.Contains(line, " --finish") {
+	if gone := toDelete.FindStringSubmatch(err.Error()); gone != nil && (strings.Contains(line, " --finish") || strings.Contains(line, " rotate-ca")) {
 		o.note("%s", gone[0])
 		for name := range strings.FieldsSeq(gone[1]) {
 			o.World.API.Remove("nodes", "", name)
