@@ -67,6 +67,9 @@ func (c *evaluation) addressCause() []Cause {
 	for _, f := range c.st.found.Findings {
 		if f.State == gatekeeper.OtherAddresses || f.State == gatekeeper.AddressChange {
 			cause.Text, _, _ = strings.Cut(f.Text, "; run ")
+			if f.State == gatekeeper.AddressChange { // a reset may have overtaken it
+				return []Cause{cause.fixedBy(f.Command)}
+			}
 			return []Cause{cause.fixedBy(gatekeeper.AddressesCommand)}
 		}
 	}

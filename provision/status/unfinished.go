@@ -80,7 +80,7 @@ func (c *evaluation) interruptedCause() []Cause {
 		}
 		text, _, _ := strings.Cut(f.Text, "; run ")
 		cause := Cause{Kind: "operation-unfinished", Text: text}.fixedBy(f.Command)
-		if n := c.st.found.Note; f.State == gatekeeper.Restore {
+		if n := c.st.found.Note; f.State == gatekeeper.Restore && strings.HasPrefix(n.ResumeCommand(), f.Command) {
 			if cause.Text = "a " + n.Verb + " was interrupted"; n.NewHosts && n.Verb != "recover" {
 				cause.Note = "Add the --identity or --passphrase-file of the interrupted run."
 			}

@@ -329,6 +329,24 @@ func TestAHostMovesWhileABalancerIsHalfOutOfService(t *testing.T) {
 	}}))
 }
 
+// The kills fall into the reset of the first master, which then lacks some of its files.
+func TestAResetOvertakesARebuild(t *testing.T) {
+	t.Parallel()
+	var rows []sequence
+	for name, rebuild := range map[string]func(*Operator) string{
+		"restore": func(o *Operator) string { return "restore INVENTORY --from " + o.Backup() },
+		"move":    func(o *Operator) string { o.relocate(); return "migrate addresses INVENTORY" },
+	} {
+		for point := 20; point <= 32; point += 6 {
+			rows = append(rows, sequence{fmt.Sprint(name, ", ", point, " changes"), Layouts[6], func(_ *testing.T, o *Operator) {
+				o.killAfter(rebuild(o), "exchange")
+				_ = o.Run("ha-install reset INVENTORY", o.Current(), Kill{Point: point}) // it is killed
+			}})
+		}
+	}
+	takeAll(t, rows)
+}
+
 func balanceLocally(c *inventory.Cluster) {
 	c.Spec.Endpoint, c.Spec.LoadBalancer = inventory.Endpoint{Host: "127.0.0.1", Port: 7500}, inventory.LoadBalancer{Mode: inventory.BalancerLocal}
 }

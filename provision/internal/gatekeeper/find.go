@@ -87,6 +87,7 @@ func Find(c *inventory.Cluster, r Reading, without ...inventory.Host) Found {
 		f.shutdown()
 		f.addresses()
 		f.compare()
+		f.overtakenByReset()
 	} else if f.Note == nil {
 		f.missedByReset()
 	}

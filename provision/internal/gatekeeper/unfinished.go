@@ -5,6 +5,7 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/ha-install/ha-install/inventory"
 	"github.com/ha-install/ha-install/provision/failure"
@@ -23,6 +24,26 @@ func (f *finder) reset() {
 			What: "a reset was interrupted on " + strings.Join(on, ", "), Why: "it was started " + f.Hosts[on[0]].Marker.TakenDown,
 			Run: command + ", which takes the rest of the cluster down",
 		})
+	}
+}
+
+// overtakenByReset gives a restore or a change of addresses the advice of a later reset. They cannot
+// resume on masters that are half taken down. A recovery from a mistaken reset keeps its own.
+func (f *finder) overtakenByReset() {
+	later := f.where(func(h Host) bool {
+		stamp, _, _ := strings.Cut(h.Marker.TakenDown, " ")
+		began, err := time.Parse(time.RFC3339, stamp)
+		return err == nil && (f.Note == nil || began.After(f.Note.Began))
+	})
+	if len(later) == 0 {
+		return
+	}
+	reset := f.Findings[slices.IndexFunc(f.Findings, func(x Finding) bool { return x.State == Reset })]
+	for i := range f.Findings {
+		if x := &f.Findings[i]; x.Command != "" && (x.State == Restore || x.State == AddressChange) {
+			what, _, _ := strings.Cut(x.Text, "; run ")
+			x.Text, x.Command, x.Refusal = what+", and then "+reset.Text, reset.Command, reset.Refusal
+		}
 	}
 }
 
