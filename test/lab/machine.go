@@ -103,7 +103,6 @@ func (m Machine) emulatorCommand(disk, dir string) ([]string, error) {
 	kernel += " no_timer_check"        // on a busy machine the first ticks come late, and the kernel panics
 	kernel += " tsc=reliable"          // else every look at the clock is a system call and an emulated device
 	kernel += " norandmaps"            // a program at the same addresses need not be translated again
-	kernel += " highres=off"           // timers fire together, and each wake-up empties the emulator's caches
 	if m.SELinux {
 		kernel += " security=selinux"
 	}
