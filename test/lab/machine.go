@@ -94,7 +94,7 @@ func (m Machine) emulatorCommand(disk, dir string) ([]string, error) {
 	if err != nil {
 		return nil, fmt.Errorf("lab: hosts.yaml: %s: %w", m.Name, err)
 	}
-	board, kernel := []string{"qemu-system-x86_64", "-machine", "q35", "-cpu", "qemu64"}, "root=/dev/vda1 ro console=ttyS0"
+	board, kernel := []string{"qemu-system-x86_64", "-machine", "q35", "-cpu", "qemu64", "-accel", "kvm"}, "root=/dev/vda1 ro console=ttyS0"
 	if m.ARM64 { // later processors sign their pointers, which is slow to emulate
 		board = []string{"qemu-system-aarch64", "-machine", "virt", "-cpu", "cortex-a53"}
 		kernel = "root=/dev/vda ro console=ttyAMA0"
@@ -108,7 +108,8 @@ func (m Machine) emulatorCommand(disk, dir string) ([]string, error) {
 	}
 	return append(board,
 		"-nodefaults", "-display", "none", "-serial", "file:"+filepath.Join(dir, "console"),
-		"-accel", "tcg", "-smp", "2", "-m", strconv.Itoa(m.Memory),
+		"-accel", "tcg", // QEMU takes the first that works
+		"-smp", "2", "-m", strconv.Itoa(m.Memory),
 		"-uuid", fmt.Sprintf("00000000-0000-4000-8000-%x", []byte(mac)),
 		"-kernel", filepath.Join(disk, "vmlinuz"), "-initrd", filepath.Join(disk, "initrd.img"), "-append", kernel,
 		"-drive", "if=virtio,format=raw,snapshot=on,file="+filepath.Join(disk, "disk.raw"),
