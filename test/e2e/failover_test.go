@@ -6,11 +6,13 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"net"
 	"sync"
 	"testing"
 	"time"
 
 	"golang.org/x/sync/errgroup"
+	"k8s.io/client-go/kubernetes"
 	"k8s.io/client-go/tools/clientcmd"
 
 	"github.com/ha-install/ha-install/provision/probe"
@@ -111,6 +113,27 @@ func (ps probes) readBack(t *testing.T, what string) []probe.Report {
 	return reports
 }
 
+// awaitAPIServer returns how long a master's API server took to be ready. A loop of status would read
+// the logs of a booting master again and again, on the cores that serve the probes.
+func awaitAPIServer(t *testing.T, kubeconfig, host string, limit time.Duration) time.Duration {
+	t.Helper()
+	config, err := clientcmd.BuildConfigFromFlags("https://"+net.JoinHostPort(addressOf(t, host), "6443"), kubeconfig)
+	if err != nil {
+		t.Fatal(err)
+	}
+	config.Timeout = patientTimeout
+	client := kubernetes.NewForConfigOrDie(config).RESTClient()
+	for began := time.Now(); ; time.Sleep(time.Second) {
+		err := client.Get().AbsPath("/readyz").Do(t.Context()).Error()
+		if err == nil {
+			return time.Since(began)
+		}
+		if time.Since(began) > limit {
+			t.Fatalf("the API server of %s is not ready after %s: %v", host, limit, err)
+		}
+	}
+}
+
 // powerOffMasters power-cycles a worker and each master in turn, while both probes write and
 // pods resolve names. The short suite takes only etcd's leader, the worst case.
 func powerOffMasters(t *testing.T) {
@@ -144,7 +167,8 @@ func powerOffMasters(t *testing.T) {
 			power(t, host, false)
 			ps.await(t, 100, time.Minute)
 			power(t, host, true)
-			back := awaitFaultless(t, path, 4*time.Minute)
+			back := awaitAPIServer(t, kubeconfig, host, 4*time.Minute)
+			back += awaitFaultless(t, path, 4*time.Minute-back)
 			ps.stop(t, what)
 			t.Logf("%s: 3 of 3 again %s after its boot", what, back.Round(time.Second))
 		})
