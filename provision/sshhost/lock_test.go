@@ -249,9 +249,10 @@ func TestASessionThatIsCutOffIsTakenOver(t *testing.T) {
 	h, s := operators(t, 1)
 	h[0].lockExpiry = time.Hour
 	newProcess(t, h[0], s).signal(t, syscall.SIGSTOP)
+	began := time.Now()
 	l, err := h[0].Lock(testContext(t), holderOf("one"), host.LockHooks{})
-	if err != nil || l.Epoch() != "1.one" {
-		t.Fatalf("%v, %v", l, err)
+	if err != nil || l.Epoch() != "1.one" || time.Since(began) > 2*time.Second {
+		t.Fatalf("after %s: %v", time.Since(began), err)
 	}
 	l.Release()
 }
