@@ -87,8 +87,9 @@ func throughBy(t *testing.T, path, what string, lose func(), run func(args ...st
 	ps := startProbes(t, kubeconfigOf(t, path), asTheyAre)
 	if lose != nil {
 		lose()
+		time.Sleep(gapLimit()) // so that what the loss may cost cannot hide what the repair costs
 	}
-	settled := time.Now().Add(gapLimit())
+	settled := time.Now()
 	args = append(args, "-o", "json")
 	if args[0] != "apply" { // apply takes no backup
 		args = append(args, "--backup-directory", t.TempDir())
