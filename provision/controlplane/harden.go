@@ -9,7 +9,6 @@ import (
 	"strings"
 
 	corev1 "k8s.io/api/core/v1"
-	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"sigs.k8s.io/yaml"
 
 	"github.com/ha-install/ha-install/inventory"
@@ -17,7 +16,7 @@ import (
 	"github.com/ha-install/ha-install/provision/etcd"
 	"github.com/ha-install/ha-install/provision/gate"
 	"github.com/ha-install/ha-install/provision/host"
-	"github.com/ha-install/ha-install/provision/kube"
+	"github.com/ha-install/ha-install/provision/internal/repoint"
 	"github.com/ha-install/ha-install/provision/kubehost"
 	"github.com/ha-install/ha-install/provision/layout"
 	"github.com/ha-install/ha-install/provision/node"
@@ -42,42 +41,11 @@ const (
 // an upgrade would write a manifest that lets etcd bootstrap an empty cluster after losing
 // its data directory.
 func StoreClusterStateExisting(s *session.Session) phase.Phase {
-	return phase.Phase{
-		Name: "etcd-state",
-		Done: func(ctx context.Context) (bool, error) {
-			_, _, changed, err := configWithExistingState(ctx, s)
-			return !changed, err
-		},
-		Do: func(ctx context.Context) error {
-			client, cm, _, err := configWithExistingState(ctx, s)
-			if err != nil {
-				return err
-			}
-			_, err = client.CoreV1().ConfigMaps(metav1.NamespaceSystem).Update(ctx, cm, metav1.UpdateOptions{})
-			return err
-		},
-		After:   []string{"init"},
-		Explain: func(context.Context) ([]phase.Change, error) { return explainClusterState(), nil },
-	}
-}
-
-// configWithExistingState returns kubeadm's ConfigMap with the flag set, and whether
-// that changed it.
-func configWithExistingState(ctx context.Context, s *session.Session) (*kube.Client, *corev1.ConfigMap, bool, error) {
-	client, err := s.AnyAPI(ctx)
-	if err != nil {
-		return nil, nil, false, err
-	}
-	cm, err := client.CoreV1().ConfigMaps(metav1.NamespaceSystem).Get(ctx, layout.KubeadmConfigMap, metav1.GetOptions{})
-	if err != nil {
-		return nil, nil, false, err
-	}
-	document, changed, err := withExistingState([]byte(cm.Data[layout.KubeadmConfigKey]))
-	if err != nil {
-		return nil, nil, false, fmt.Errorf("ConfigMap %s: %w", layout.KubeadmConfigMap, err)
-	}
-	cm.Data[layout.KubeadmConfigKey] = string(document)
-	return client, cm, changed, nil
+	p := phase.Phase{Name: "etcd-state", After: []string{"init"}, Explain: phase.Explains(explainClusterState()...)}
+	return repoint.KubeadmConfig(s, p, func(document []byte) ([]byte, error) {
+		document, _, err := withExistingState(document)
+		return document, err
+	})
 }
 
 // withExistingState sets initial-cluster-state in a v1beta4

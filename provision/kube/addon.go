@@ -8,6 +8,7 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/client-go/util/retry"
 )
 
 // kubeadm's addons, named as their workloads in kube-system and their containers.
@@ -96,7 +97,7 @@ const restartedAt = "kubectl.kubernetes.io/restartedAt"
 // RestartDaemons starts a rolling restart of a DaemonSet.
 func (c *Client) RestartDaemons(ctx context.Context, namespace, name string) error {
 	sets := c.AppsV1().DaemonSets(namespace)
-	return onConflict(func() error {
+	return retry.RetryOnConflict(retry.DefaultRetry, func() error {
 		ds, err := sets.Get(ctx, name, metav1.GetOptions{})
 		if err != nil {
 			return err

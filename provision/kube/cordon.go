@@ -5,6 +5,7 @@ import (
 	"maps"
 
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/client-go/util/retry"
 )
 
 // CordonedBy is the Node annotation that names our operation that cordoned it, so that we
@@ -21,7 +22,7 @@ func (c *Client) Cordon(ctx context.Context, node, by string) error {
 // cordoned already.
 func (c *Client) CordonNoting(ctx context.Context, node, by string, annotations map[string]string) error {
 	nodes := c.CoreV1().Nodes()
-	return onConflict(func() error {
+	return retry.RetryOnConflict(retry.DefaultRetry, func() error {
 		n, err := nodes.Get(ctx, node, metav1.GetOptions{})
 		if err != nil || n.Spec.Unschedulable && len(annotations) == 0 {
 			return err
@@ -41,7 +42,7 @@ func (c *Client) CordonNoting(ctx context.Context, node, by string, annotations 
 // Uncordon undoes a Cordon by the same operation, and no other.
 func (c *Client) Uncordon(ctx context.Context, node, by string) (changed bool, err error) {
 	nodes := c.CoreV1().Nodes()
-	err = onConflict(func() error {
+	err = retry.RetryOnConflict(retry.DefaultRetry, func() error {
 		n, err := nodes.Get(ctx, node, metav1.GetOptions{})
 		if err != nil {
 			return err

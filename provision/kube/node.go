@@ -22,7 +22,7 @@ func (c *Client) NodeHas(ctx context.Context, name string, labels map[string]str
 
 // AddLabelsAndTaints adds labels and taints to a Node and leaves all others alone.
 func (c *Client) AddLabelsAndTaints(ctx context.Context, name string, labels map[string]string, taints []corev1.Taint) error {
-	return onConflict(func() error {
+	return retry.RetryOnConflict(retry.DefaultRetry, func() error {
 		n, err := c.CoreV1().Nodes().Get(ctx, name, metav1.GetOptions{})
 		if err != nil {
 			return err
@@ -58,20 +58,6 @@ func addLabelsAndTaints(n *corev1.Node, labels map[string]string, taints []corev
 		}
 	}
 	return changed
-}
-
-// onConflict retries an update after a conflict. retry.RetryOnConflict alone mistakes a
-// context error for its own timeout, and returns the last conflict, which may be nil.
-func onConflict(update func() error) error {
-	var last error
-	err := retry.RetryOnConflict(retry.DefaultRetry, func() error {
-		last = update()
-		return last
-	})
-	if err == nil {
-		return last
-	}
-	return err
 }
 
 // DeleteNode deletes a Node and its mirror pods, which would delay a new kubelet of that

@@ -6,12 +6,13 @@ import (
 	"slices"
 
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/client-go/util/retry"
 )
 
 // releaseStorage takes a Node out of the owners of volumes and claims. Provisioners of local volumes make it
 // their owner, and the garbage collector would delete them with it, although the disk still has the data.
 func (c *Client) releaseStorage(ctx context.Context, node string) error {
-	err := onConflict(func() error {
+	err := retry.RetryOnConflict(retry.DefaultRetry, func() error {
 		volumes, err := c.CoreV1().PersistentVolumes().List(ctx, metav1.ListOptions{})
 		for i := 0; err == nil && i < len(volumes.Items); i++ {
 			if v := &volumes.Items[i]; disown(v, node) {

@@ -8,6 +8,7 @@ import (
 
 	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/client-go/util/retry"
 )
 
 // These annotations list the labels and taints that a Node has from the inventory. They change in the
@@ -92,7 +93,7 @@ func (s NodeSettings) record(n *corev1.Node) (changed bool) {
 
 // ReconcileNode applies NodeSettings.Reconcile to a Node of the cluster.
 func (c *Client) ReconcileNode(ctx context.Context, name string, s NodeSettings) error {
-	return onConflict(func() error {
+	return retry.RetryOnConflict(retry.DefaultRetry, func() error {
 		n, err := c.CoreV1().Nodes().Get(ctx, name, metav1.GetOptions{})
 		if err != nil {
 			return err

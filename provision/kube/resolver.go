@@ -4,8 +4,10 @@ import (
 	"context"
 	"strings"
 
-	apierrors "k8s.io/apimachinery/pkg/api/errors"
+	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+
+	"github.com/ha-install/ha-install/provision/internal/update"
 )
 
 // resolvedConf is what kubeadm gives a kubelet whose host runs systemd-resolved.
@@ -15,23 +17,16 @@ const resolvedConf = "resolvConf: /run/systemd/resolve/resolv.conf\n"
 // detects it on its own host and uploads it. A host without systemd-resolved lacks that
 // file, so its kubelet would start no pod. kubeadm join detects it again where it exists.
 func (c *Client) UnsetResolvConf(ctx context.Context) error {
-	return onConflict(func() error {
-		m, err := c.CoreV1().ConfigMaps(metav1.NamespaceSystem).Get(ctx, "kubelet-config", metav1.GetOptions{})
-		if apierrors.IsNotFound(err) {
-			return nil // kubeadm reports this more clearly
-		}
-		if err != nil {
-			return err
-		}
+	unset := func(m *corev1.ConfigMap) error {
 		common, found := strings.CutPrefix(m.Data["kubelet"], resolvedConf)
 		if !found {
 			common = strings.Replace(m.Data["kubelet"], "\n"+resolvedConf, "\n", 1)
 		}
-		if common == m.Data["kubelet"] {
-			return nil
+		if common != m.Data["kubelet"] {
+			m.Data["kubelet"] = common
 		}
-		m.Data["kubelet"] = common
-		_, err = c.CoreV1().ConfigMaps(metav1.NamespaceSystem).Update(ctx, m, metav1.UpdateOptions{})
-		return err
-	})
+		return nil
+	}
+	// kubeadm reports a missing one more clearly.
+	return update.ConfigMaps(ctx, c, update.ConfigMap{Namespace: metav1.NamespaceSystem, Name: "kubelet-config", Optional: true, Edit: unset})
 }

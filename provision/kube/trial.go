@@ -8,6 +8,7 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/util/wait"
+	"k8s.io/client-go/util/retry"
 )
 
 const (
@@ -56,7 +57,7 @@ func (c *Client) TryControllers(ctx context.Context, image string, nodes []strin
 }
 
 func (c *Client) scale(ctx context.Context, w Workload, replicas int32) error {
-	return onConflict(func() error {
+	return retry.RetryOnConflict(retry.DefaultRetry, func() error {
 		d, err := c.AppsV1().Deployments(w.Namespace).Get(ctx, w.Name, metav1.GetOptions{})
 		if err != nil {
 			return err

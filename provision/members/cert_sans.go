@@ -1,16 +1,12 @@
 package members
 
 import (
-	"context"
-	"fmt"
 	"slices"
 
-	corev1 "k8s.io/api/core/v1"
-	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"sigs.k8s.io/yaml"
 
 	"github.com/ha-install/ha-install/inventory"
-	"github.com/ha-install/ha-install/provision/kube"
+	"github.com/ha-install/ha-install/provision/internal/repoint"
 	"github.com/ha-install/ha-install/provision/layout"
 	"github.com/ha-install/ha-install/provision/node"
 	"github.com/ha-install/ha-install/provision/phase"
@@ -20,48 +16,18 @@ import (
 // pruneCertSANs removes from kubeadm's ConfigMap the SANs that only before has, so that
 // future certificates omit the removed hosts.
 func pruneCertSANs(remaining *node.Kit, before *inventory.Cluster) phase.Phase {
-	wanted := func(ctx context.Context) (*kube.Client, *corev1.ConfigMap, bool, error) {
-		client, err := remaining.AnyAPI(ctx)
-		if err != nil {
-			return nil, nil, false, err
-		}
-		cm, err := client.CoreV1().ConfigMaps(metav1.NamespaceSystem).Get(ctx, layout.KubeadmConfigMap, metav1.GetOptions{})
-		if err != nil {
-			return nil, nil, false, err
-		}
+	p := phase.Phase{Name: "kubeadm-config", Explain: phase.Explains(phase.Change{
+		Kind: phase.ChangeObject,
+		Name: "ConfigMap kube-system/" + layout.KubeadmConfigMap,
+		Text: "apiServer.certSANs: without the names of the host",
+	})}
+	return repoint.KubeadmConfig(remaining.Session, p, func(document []byte) ([]byte, error) {
 		gone, err := removedSANs(before, remaining.Cluster)
-		if err != nil {
-			return nil, nil, false, err
+		if err == nil {
+			document, _, err = withoutSANs(document, gone)
 		}
-		document, changed, err := withoutSANs([]byte(cm.Data[layout.KubeadmConfigKey]), gone)
-		if err != nil {
-			return nil, nil, false, fmt.Errorf("ConfigMap %s: %w", layout.KubeadmConfigMap, err)
-		}
-		cm.Data[layout.KubeadmConfigKey] = string(document)
-		return client, cm, changed, nil
-	}
-	return phase.Phase{
-		Name: "kubeadm-config",
-		Done: func(ctx context.Context) (bool, error) {
-			_, _, changed, err := wanted(ctx)
-			return !changed, err
-		},
-		Do: func(ctx context.Context) error {
-			client, cm, _, err := wanted(ctx)
-			if err != nil {
-				return err
-			}
-			_, err = client.CoreV1().ConfigMaps(metav1.NamespaceSystem).Update(ctx, cm, metav1.UpdateOptions{})
-			return err
-		},
-		Explain: func(context.Context) ([]phase.Change, error) {
-			return []phase.Change{{
-				Kind: phase.ChangeObject,
-				Name: "ConfigMap kube-system/" + layout.KubeadmConfigMap,
-				Text: "apiServer.certSANs: without the names of the host",
-			}}, nil
-		},
-	}
+		return document, err
+	})
 }
 
 // removedSANs returns the certificate SANs that before has and after lacks.

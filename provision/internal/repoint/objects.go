@@ -2,7 +2,6 @@ package repoint
 
 import (
 	"context"
-	"fmt"
 	"net"
 	"slices"
 	"strconv"
@@ -13,6 +12,7 @@ import (
 	"k8s.io/client-go/util/retry"
 
 	"github.com/ha-install/ha-install/inventory"
+	"github.com/ha-install/ha-install/provision/internal/update"
 	"github.com/ha-install/ha-install/provision/kube"
 	"github.com/ha-install/ha-install/provision/kubehost"
 	"github.com/ha-install/ha-install/provision/layout"
@@ -21,60 +21,17 @@ import (
 	"github.com/ha-install/ha-install/templates/flannel"
 )
 
-// configMap is one of kubeadm's. edit returns the new value of its key, or nil.
-type configMap struct {
-	namespace, name, key string
-	edit                 func([]byte) ([]byte, error)
-}
-
 // configMaps ends with kubeadm-config, which therefore says whether the others were changed.
-func configMaps(c *inventory.Cluster, from string) []configMap {
+func configMaps(c *inventory.Cluster, from string) []update.ConfigMap {
 	kubeconfig := func(content []byte) ([]byte, error) {
 		return Kubeconfig(content, c.Spec.Endpoint.Address(), func(server string) bool { return server == from })
 	}
-	return []configMap{
-		{metav1.NamespacePublic, "cluster-info", "kubeconfig", kubeconfig},
-		{metav1.NamespaceSystem, kube.KubeProxy, "kubeconfig.conf", kubeconfig},
-		{metav1.NamespaceSystem, layout.KubeadmConfigMap, layout.KubeadmConfigKey, func(content []byte) ([]byte, error) { return Documents(c, content) }},
+	documents := func(content []byte) ([]byte, error) { return Documents(c, content) }
+	return []update.ConfigMap{
+		{Namespace: metav1.NamespacePublic, Name: "cluster-info", Optional: true, Edit: update.Key("kubeconfig", kubeconfig)},
+		{Namespace: metav1.NamespaceSystem, Name: kube.KubeProxy, Optional: true, Edit: update.Key("kubeconfig.conf", kubeconfig)},
+		{Namespace: metav1.NamespaceSystem, Name: layout.KubeadmConfigMap, Optional: true, Edit: update.Key(layout.KubeadmConfigKey, documents)},
 	}
-}
-
-func (m configMap) String() string { return "ConfigMap " + m.namespace + "/" + m.name }
-
-// edited returns nil if the ConfigMap needs no change. A cluster may do without kube-proxy.
-func (m configMap) edited(ctx context.Context, client *kube.Client) (*corev1.ConfigMap, error) {
-	cm, err := client.CoreV1().ConfigMaps(m.namespace).Get(ctx, m.name, metav1.GetOptions{})
-	if apierrors.IsNotFound(err) {
-		return nil, nil
-	}
-	if err != nil {
-		return nil, err
-	}
-	content, err := m.edit([]byte(cm.Data[m.key]))
-	if err != nil {
-		return nil, fmt.Errorf("%s: %w", m, err)
-	}
-	if content == nil {
-		return nil, nil
-	}
-	cm.Data[m.key] = string(content)
-	return cm, nil
-}
-
-func update(ctx context.Context, client *kube.Client, all []configMap) error {
-	for _, m := range all {
-		err := retry.RetryOnConflict(retry.DefaultRetry, func() error {
-			cm, err := m.edited(ctx, client)
-			if cm != nil {
-				_, err = client.CoreV1().ConfigMaps(m.namespace).Update(ctx, cm, metav1.UpdateOptions{})
-			}
-			return err
-		})
-		if err != nil {
-			return err
-		}
-	}
-	return nil
 }
 
 // ConfigMaps gives kubeadm's ConfigMaps the session's endpoint in place of from, a "host:port".
@@ -85,7 +42,7 @@ func ConfigMaps(s *session.Session, from string) phase.Phase {
 			return nil, err
 		}
 		for _, m := range configMaps(s.Cluster, from) {
-			cm, err := m.edited(ctx, client)
+			cm, err := m.Pending(ctx, client)
 			if err != nil {
 				return nil, err
 			}
@@ -102,9 +59,20 @@ func ConfigMaps(s *session.Session, from string) phase.Phase {
 			return len(changes) == 0, err
 		},
 		Do: s.WithAPI(func(ctx context.Context, client *kube.Client) error {
-			return update(ctx, client, configMaps(s.Cluster, from))
+			return update.ConfigMaps(ctx, client, configMaps(s.Cluster, from)...)
 		}),
 	}
+}
+
+// KubeadmConfig gives p the Done and the Do that edit the stored ClusterConfiguration.
+func KubeadmConfig(s *session.Session, p phase.Phase, edit func([]byte) ([]byte, error)) phase.Phase {
+	m := update.ConfigMap{Namespace: metav1.NamespaceSystem, Name: layout.KubeadmConfigMap, Edit: update.Key(layout.KubeadmConfigKey, edit)}
+	p.Done = session.FromAPI(s, func(ctx context.Context, client *kube.Client) (bool, error) {
+		cm, err := m.Pending(ctx, client)
+		return cm == nil, err
+	})
+	p.Do = s.WithAPI(func(ctx context.Context, client *kube.Client) error { return update.ConfigMaps(ctx, client, m) })
+	return p
 }
 
 // Stored returns the endpoint in kubeadm-config.
@@ -132,7 +100,7 @@ func Restored(s *session.Session) phase.Phase {
 			}
 			phase.Tell(ctx, "the backup has the former endpoint "+from+". kubeadm's ConfigMaps, kube-proxy and the pod network get "+s.Endpoint()+"; check your own workloads for the old address")
 			all := configMaps(s.Cluster, from)
-			if err := update(ctx, client, all[:len(all)-1]); err != nil {
+			if err := update.ConfigMaps(ctx, client, all[:len(all)-1]...); err != nil {
 				return err
 			}
 			if err := client.RestartDaemons(ctx, metav1.NamespaceSystem, kube.KubeProxy); err != nil && !apierrors.IsNotFound(err) {
@@ -143,7 +111,7 @@ func Restored(s *session.Session) phase.Phase {
 					return err
 				}
 			}
-			return update(ctx, client, all)
+			return update.ConfigMaps(ctx, client, all...)
 		},
 		Explain: phase.Explains(phase.Change{Kind: phase.ChangeObject, Name: "kubeadm's ConfigMaps, kube-proxy and the pod network", Text: "for the endpoint " + s.Endpoint()}),
 	}

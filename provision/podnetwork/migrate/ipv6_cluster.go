@@ -4,14 +4,12 @@ import (
 	"bytes"
 	"context"
 	"errors"
-	"fmt"
 	"slices"
 	"strings"
 	"sync"
 
 	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
-	"k8s.io/client-go/util/retry"
 
 	"github.com/ha-install/ha-install/inventory"
 	"github.com/ha-install/ha-install/provision/certs"
@@ -21,6 +19,7 @@ import (
 	"github.com/ha-install/ha-install/provision/internal/daemons"
 	"github.com/ha-install/ha-install/provision/internal/netplugin"
 	"github.com/ha-install/ha-install/provision/internal/repoint"
+	"github.com/ha-install/ha-install/provision/internal/update"
 	"github.com/ha-install/ha-install/provision/layout"
 	"github.com/ha-install/ha-install/provision/netpolicy"
 	"github.com/ha-install/ha-install/provision/node"
@@ -111,22 +110,17 @@ func (a *addition) store(ctx context.Context, name, key, stage string) error {
 	if err != nil {
 		return err
 	}
-	return retry.RetryOnConflict(retry.DefaultRetry, func() error {
-		cm, err := client.CoreV1().ConfigMaps(metav1.NamespaceSystem).Get(ctx, name, metav1.GetOptions{})
-		if err != nil || cm.Data[key] == "" {
-			return err
+	return update.ConfigMaps(ctx, client, update.ConfigMap{Namespace: metav1.NamespaceSystem, Name: name, Edit: func(cm *corev1.ConfigMap) error {
+		if cm.Data[key] == "" {
+			return nil
 		}
 		content, err := repoint.Networks(a.Cluster, inventory.Host{}, []byte(cm.Data[key]))
-		if err != nil {
-			return fmt.Errorf("ConfigMap %s: %w", name, err)
-		}
 		cm.Data[key] = string(content)
 		if delete(cm.Annotations, podnetwork.AddingIPv6); stage != "" {
 			metav1.SetMetaDataAnnotation(&cm.ObjectMeta, podnetwork.AddingIPv6, stage)
 		}
-		_, err = client.CoreV1().ConfigMaps(metav1.NamespaceSystem).Update(ctx, cm, metav1.UpdateOptions{})
 		return err
-	})
+	}})
 }
 
 // enforcePolicies precedes the first pod with an IPv6 address, which would be open to all.
