@@ -111,11 +111,7 @@ const parallelRequests = 16
 func open(ctx context.Context, s *session.Session) (*cluster, error) {
 	type key struct{}
 	shared, err := phase.AskOnce(ctx, key{}, func() (*cluster, error) {
-		client, err := s.AnyAPI(ctx)
-		if err != nil {
-			return nil, err
-		}
-		return read(ctx, client)
+		return session.FromAPI(s, read)(ctx)
 	})
 	if err != nil {
 		return nil, err

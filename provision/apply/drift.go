@@ -8,12 +8,12 @@ import (
 	"sync"
 
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
-	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/ha-install/ha-install/inventory"
 	"github.com/ha-install/ha-install/provision/host"
 	"github.com/ha-install/ha-install/provision/hostfiles"
 	"github.com/ha-install/ha-install/provision/internal/drift"
+	"github.com/ha-install/ha-install/provision/internal/fetch"
 	"github.com/ha-install/ha-install/provision/internal/handedit"
 	"github.com/ha-install/ha-install/provision/internal/kubeletflags"
 	"github.com/ha-install/ha-install/provision/internal/staticpod"
@@ -60,10 +60,6 @@ func reportDrift(k *node.Kit) phase.Check {
 
 // droppedFields returns the fields that the inventory does not set, and that an upgrade would change.
 func droppedFields(ctx context.Context, k *node.Kit) (all []string, err error) {
-	client, err := k.AnyAPI(ctx)
-	if err != nil {
-		return nil, err
-	}
 	own := k.Cluster.Spec.Kubeadm
 	for _, m := range []struct {
 		node.ComponentConfig
@@ -74,7 +70,7 @@ func droppedFields(ctx context.Context, k *node.Kit) (all []string, err error) {
 		{node.KubeletConfigMap, "kubeletConfiguration", own.KubeletConfiguration},
 		{node.KubeProxyConfigMap, "kubeProxyConfiguration", own.KubeProxyConfiguration},
 	} {
-		cm, err := client.CoreV1().ConfigMaps(metav1.NamespaceSystem).Get(ctx, m.ConfigMap, metav1.GetOptions{})
+		cm, err := fetch.ConfigMap(ctx, k.Session, m.ConfigMap)
 		if apierrors.IsNotFound(err) { // a cluster may do without kube-proxy
 			continue
 		}

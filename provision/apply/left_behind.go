@@ -36,19 +36,19 @@ import (
 func catchUpWithCA(k *node.Kit, ih inventory.Host) phase.Phase {
 	return phase.Phase{
 		Name: "current-ca", Host: ih.Name,
-		Do: func(ctx context.Context) error {
+		Do: k.WithAPI(func(ctx context.Context, client *kube.Client) error {
 			h := k.On(ih.Name)
 			files, err := filesOfCurrentCA(ctx, k.Secrets.CA, ih, h)
 			if err != nil {
 				return err
 			}
 			// First, because no later run would know of it. The kubelet ends them once it is back.
-			if err := deleteOwnPods(ctx, k, ih); err != nil {
+			if err := deleteOwnPods(ctx, k, client, ih); err != nil {
 				return err
 			}
 			phase.Tell(ctx, ih.Name+" missed a rotation of the CAs, and gets new certificates. Restart your pods on it that use the API: they know only the old CA.")
 			return controlplane.SwapFiles(ctx, h, ih, files, controlplane.RestartKubelet)
-		},
+		}),
 		Gate: []phase.Check{gate.KubeletHealthy(k.Session, ih)},
 		Explain: phase.Explains(
 			phase.Change{Kind: phase.ChangeCertificate, Name: "the kubelet's certificates and CA", Text: "replaced: it missed a rotation of the CAs", Withheld: phase.WithheldSecret},
@@ -58,11 +58,7 @@ func catchUpWithCA(k *node.Kit, ih inventory.Host) phase.Phase {
 }
 
 // deleteOwnPods deletes the pods of ha-install's DaemonSets, which have loaded the former CA.
-func deleteOwnPods(ctx context.Context, k *node.Kit, ih inventory.Host) error {
-	client, err := k.AnyAPI(ctx)
-	if err != nil {
-		return err
-	}
+func deleteOwnPods(ctx context.Context, k *node.Kit, client *kube.Client, ih inventory.Host) error {
 	agent := netplugin.AgentOf(k.Cluster)
 	return errors.Join(
 		podnetwork.DeleteDaemonPods(ctx, client, ih.Name, metav1.NamespaceSystem, kube.KubeProxy, netpolicy.Name, clusterdns.DaemonSet),

@@ -8,10 +8,10 @@ import (
 
 	"golang.org/x/sync/errgroup"
 	corev1 "k8s.io/api/core/v1"
-	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/ha-install/ha-install/inventory"
 	"github.com/ha-install/ha-install/provision/host"
+	"github.com/ha-install/ha-install/provision/internal/fetch"
 	"github.com/ha-install/ha-install/provision/node"
 	"github.com/ha-install/ha-install/provision/phase"
 	"github.com/ha-install/ha-install/provision/podnetwork"
@@ -44,18 +44,11 @@ func readNodes(ctx context.Context, k *node.Kit, hosts []inventory.Host) (map[st
 	nodes := map[string]*corev1.Node{}
 	var listing errgroup.Group
 	listing.Go(func() error {
-		client, err := k.AnyAPI(ctx)
-		if err != nil {
-			return err
+		all, err := fetch.Nodes(ctx, k.Session)
+		for i := range all {
+			nodes[all[i].Name] = &all[i]
 		}
-		list, err := client.CoreV1().Nodes().List(ctx, metav1.ListOptions{})
-		if err != nil {
-			return err
-		}
-		for i := range list.Items {
-			nodes[list.Items[i].Name] = &list.Items[i]
-		}
-		return nil
+		return err
 	})
 	links, err := session.Gather(ctx, k.Session, hosts, func(ctx context.Context, _ inventory.Host, h host.Host) (podnetwork.Links, error) {
 		return podnetwork.ReadLinks(phase.Reusing(ctx), k.Cluster, h)

@@ -5,14 +5,13 @@ import (
 	"slices"
 
 	corev1 "k8s.io/api/core/v1"
-	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/ha-install/ha-install/inventory"
 	"github.com/ha-install/ha-install/provision/cordon"
+	"github.com/ha-install/ha-install/provision/internal/fetch"
 	"github.com/ha-install/ha-install/provision/kube"
 	"github.com/ha-install/ha-install/provision/node"
 	"github.com/ha-install/ha-install/provision/phase"
-	"github.com/ha-install/ha-install/provision/session"
 )
 
 // cordonOwner marks the cordon of a Node that is about to get a taint.
@@ -33,13 +32,13 @@ func labels(k *node.Kit, patience cordon.Patience) []phase.Stage {
 		drainer := &cordon.Drainer{Session: k.Session, Owner: cordonOwner, Workloads: patience, Options: kube.DrainOptions{
 			Timeout: cordon.DefaultDrainTimeout, Only: func(p corev1.Pod) bool { return change.Deletes(p) },
 		}}
-		read := session.FromAPI(k.Session, func(ctx context.Context, client *kube.Client) (node.Relabeling, error) {
-			n, err := client.CoreV1().Nodes().Get(ctx, ih.Name, metav1.GetOptions{})
+		read := func(ctx context.Context) (node.Relabeling, error) {
+			n, err := fetch.Node(ctx, k.Session, ih.Name)
 			if err != nil {
 				return node.Relabeling{}, err
 			}
 			return node.RelabelingOf(k.Cluster, ih, n), nil
-		})
+		}
 		drain := drainer.Drain(ih.Name)
 		evict := drain.Do
 		drain.Done = func(ctx context.Context) (bool, error) {

@@ -18,6 +18,7 @@ import (
 	"sigs.k8s.io/yaml"
 
 	"github.com/ha-install/ha-install/inventory"
+	"github.com/ha-install/ha-install/provision/kube"
 	"github.com/ha-install/ha-install/provision/kubehost"
 	"github.com/ha-install/ha-install/provision/layout"
 	"github.com/ha-install/ha-install/provision/session"
@@ -94,16 +95,13 @@ const gatherTimeout = time.Minute
 func gather(ctx context.Context, s *session.Session, ih inventory.Host) facts {
 	ctx, cancel := timing.WithTimeout(ctx, gatherTimeout, timing.StepTrips)
 	defer cancel()
-	var out []byte
-	h, err := s.Host(ih.Name)
-	if err == nil {
-		out, err = h.Query(ctx, "sh", "-c", kubehost.ProcessFunction+factsScript, "audit", layout.APIArgument(ih), layout.EtcdArgument(ih))
-	}
+	h := s.On(ih.Name)
+	out, err := h.Query(ctx, "sh", "-c", kubehost.ProcessFunction+factsScript, "audit", layout.APIArgument(ih), layout.EtcdArgument(ih))
 	f := parse(string(out))
 	f.name, f.role = ih.Name, ih.Role
 	if err != nil {
 		f.err = firstLine(err)
-	} else if err := f.askAPI(ctx, s); err != nil {
+	} else if err := s.WithAPI(f.askAPI)(ctx); err != nil {
 		f.apiErr = firstLine(err)
 	}
 	if k := f.kubelet; k != nil && k.Authentication.X509.ClientCAFile != "" && k.Authentication.X509.ClientCAFile != kubehost.PKIDir+"/ca.crt" {
@@ -176,11 +174,7 @@ func parseFlags(words []string) map[string]string {
 }
 
 // askAPI reads the kubelet's configuration after its flags, drop-ins and defaults.
-func (f *facts) askAPI(ctx context.Context, s *session.Session) error {
-	client, err := s.AnyAPI(ctx)
-	if err != nil {
-		return err
-	}
+func (f *facts) askAPI(ctx context.Context, client *kube.Client) error {
 	data, err := client.CoreV1().RESTClient().Get().AbsPath("/api/v1/nodes", f.name, "proxy/configz").DoRaw(ctx)
 	if err != nil {
 		return fmt.Errorf("the kubelet's configuration: %w", err)

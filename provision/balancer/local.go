@@ -119,11 +119,8 @@ func (c *clusterCA) read(ctx context.Context) ([]byte, error) {
 		if c.pem != nil {
 			break
 		}
-		h, err := c.k.Host(ih.Name)
-		if err == nil {
-			c.pem, err = h.ReadFile(ctx, node.ClusterCAFile)
-		}
-		if err != nil {
+		var err error
+		if c.pem, err = c.k.On(ih.Name).ReadFile(ctx, node.ClusterCAFile); err != nil {
 			c.pem, seen = nil, append(seen, failure.OnHost(ih.Name, err))
 		}
 	}

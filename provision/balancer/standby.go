@@ -87,11 +87,8 @@ func VIPHolderLast(ctx context.Context, s *session.Session, hosts []inventory.Ho
 	for _, ih := range hosts {
 		holds := false
 		if vip := s.Cluster.Spec.LoadBalancer.VIP; vip != "" && s.Cluster.Balances(ih) {
-			h, err := s.Host(ih.Name)
-			if err == nil {
-				holds, err = system.HoldsAddress(ctx, h, vip)
-			}
-			if err != nil {
+			var err error
+			if holds, err = system.HoldsAddress(ctx, s.On(ih.Name), vip); err != nil {
 				return nil, err
 			}
 		}

@@ -252,11 +252,7 @@ func awaitKubelet(ctx context.Context, s *session.Session, ih inventory.Host) er
 		if err == nil {
 			return nil
 		}
-		h, connecting := s.Host(ih.Name)
-		if connecting != nil {
-			return connecting
-		}
-		deaths, counting := kubehost.KubeletRestarts(ctx, h)
+		deaths, counting := kubehost.KubeletRestarts(ctx, s.On(ih.Name))
 		if counting == nil && deaths >= maxKubeletRestarts {
 			return phase.Final(&kubehost.KubeletError{Host: ih.Name, Deaths: deaths})
 		}

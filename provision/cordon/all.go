@@ -7,11 +7,10 @@ import (
 
 	"golang.org/x/sync/errgroup"
 	corev1 "k8s.io/api/core/v1"
-	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
+	"github.com/ha-install/ha-install/provision/internal/fetch"
 	"github.com/ha-install/ha-install/provision/kube"
 	"github.com/ha-install/ha-install/provision/phase"
-	"github.com/ha-install/ha-install/provision/session"
 )
 
 // requestsAtOnce bounds the requests of a step for the whole cluster.
@@ -26,25 +25,22 @@ func forEach[T any](items []T, f func(T) error) error {
 	return all.Wait()
 }
 
-func nodesWhere(ctx context.Context, client *kube.Client, is func(corev1.Node) bool) (names []string, _ error) {
-	list, err := client.CoreV1().Nodes().List(ctx, metav1.ListOptions{})
-	if err != nil {
-		return nil, err
-	}
-	for _, n := range list.Items {
+func (d *Drainer) nodesWhere(ctx context.Context, is func(corev1.Node) bool) (names []string, _ error) {
+	nodes, err := fetch.Nodes(ctx, d.Session)
+	for _, n := range nodes {
 		if is(n) {
 			names = append(names, n.Name)
 		}
 	}
-	return names, nil
+	return names, err
 }
 
 // noNode is a Done that holds if no Node is so.
 func (d *Drainer) noNode(is func(corev1.Node) bool) func(context.Context) (bool, error) {
-	return session.FromAPI(d.Session, func(ctx context.Context, client *kube.Client) (bool, error) {
-		names, err := nodesWhere(ctx, client, is)
+	return func(ctx context.Context) (bool, error) {
+		names, err := d.nodesWhere(ctx, is)
 		return len(names) == 0, err
-	})
+	}
 }
 
 // CordonAll cordons every Node, listed or not, and notes how ready their workloads are. A cordon of somebody
@@ -54,7 +50,7 @@ func (d *Drainer) CordonAll() phase.Phase {
 	return phase.Phase{
 		Name: "cordon", Done: d.noNode(open),
 		Do: d.Session.WithAPI(func(ctx context.Context, client *kube.Client) error {
-			names, err := nodesWhere(ctx, client, open)
+			names, err := d.nodesWhere(ctx, open)
 			if err != nil {
 				return err
 			}
@@ -80,7 +76,7 @@ func (d *Drainer) UncordonAll() phase.Phase {
 	return phase.Phase{
 		Name: "uncordon", Done: d.noNode(ours), After: []string{"start-kubelet"},
 		Do: d.Session.WithAPI(func(ctx context.Context, client *kube.Client) error {
-			names, err := nodesWhere(ctx, client, ours)
+			names, err := d.nodesWhere(ctx, ours)
 			return cmp.Or(err, forEach(names, func(name string) error {
 				_, err := client.Uncordon(ctx, name, d.Owner)
 				return err
@@ -101,13 +97,13 @@ func (d *Drainer) AwaitAll() phase.Phase {
 	}
 	return phase.Phase{
 		Name: "workloads", Done: d.noNode(owed), Explain: phase.Explains(change),
-		Do: d.Session.WithAPI(func(ctx context.Context, client *kube.Client) error {
+		Do: func(ctx context.Context) error {
 			if _, err := d.awaitOwed(ctx, ""); err != nil {
 				return err
 			}
-			names, err := nodesWhere(ctx, client, owed)
+			names, err := d.nodesWhere(ctx, owed)
 			return cmp.Or(err, d.forget(ctx, names...))
-		}),
+		},
 		After: []string{"uncordon"},
 		Foresee: func(context.Context, []string) (phase.State, []phase.Change, error) {
 			return phase.ToChange, []phase.Change{change}, nil

@@ -58,7 +58,7 @@ func waveOf(p *corev1.Pod, local map[string]bool) wave {
 
 // waves ignores the pods of Nodes that are down, which nothing would end.
 func (d *Drainer) waves(ctx context.Context, client *kube.Client) (map[wave][]corev1.Pod, error) {
-	up, err := nodesWhere(ctx, client, func(n corev1.Node) bool { return kube.NodeState(&n) == "Ready" && d.Session.LeftOut()[n.Name] == nil })
+	up, err := d.nodesWhere(ctx, func(n corev1.Node) bool { return kube.NodeState(&n) == "Ready" && d.Session.LeftOut()[n.Name] == nil })
 	if err != nil {
 		return nil, err
 	}

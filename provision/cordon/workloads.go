@@ -15,6 +15,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/types"
 
+	"github.com/ha-install/ha-install/provision/internal/fetch"
 	"github.com/ha-install/ha-install/provision/internal/workload"
 	"github.com/ha-install/ha-install/provision/kube"
 	"github.com/ha-install/ha-install/provision/phase"
@@ -132,15 +133,11 @@ func (d *Drainer) awaitOwed(ctx context.Context, name string) (names []string, e
 	if d.Workloads.Ignore {
 		return nil, nil
 	}
-	client, err := d.Session.AnyAPI(ctx)
+	nodes, err := fetch.Nodes(ctx, d.Session)
 	if err != nil {
 		return nil, err
 	}
-	list, err := client.CoreV1().Nodes().List(ctx, metav1.ListOptions{})
-	if err != nil {
-		return nil, err
-	}
-	nodes := slices.DeleteFunc(list.Items, func(n corev1.Node) bool {
+	nodes = slices.DeleteFunc(nodes, func(n corev1.Node) bool {
 		return n.Annotations[Evicted] == "" || n.Name != name && (n.Spec.Unschedulable || d.Session.LeftOut()[n.Name] != nil)
 	})
 	for _, n := range nodes {

@@ -185,10 +185,7 @@ func (d *drillRun) inject(ctx context.Context, sc Scenario, victim inventory.Hos
 	if sc.HostIsOff() && d.options.PowerOff != nil {
 		return d.powerOff(ctx, victim)
 	}
-	h, err := d.Host(victim.Name)
-	if err != nil {
-		return nil, err
-	}
+	h := d.On(victim.Name)
 	if _, err := h.Run(ctx, host.Command{Argv: StartCommand(host.LockDir, sc.argumentsFor(d.Cluster, victim, d.injectionTarget(ctx, victim, all))...)}); err != nil {
 		// The injection may have started even though the reply was lost.
 		return nil, errors.Join(fmt.Errorf("could not inject %s: %w", sc.Name, err), ignoreLost(d.endInjection(ctx, h)))

@@ -11,6 +11,7 @@ import (
 	"github.com/ha-install/ha-install/inventory"
 	"github.com/ha-install/ha-install/provision/endpoint"
 	"github.com/ha-install/ha-install/provision/host"
+	"github.com/ha-install/ha-install/provision/internal/fetch"
 	"github.com/ha-install/ha-install/provision/internal/netplugin"
 	"github.com/ha-install/ha-install/provision/internal/staticpod"
 	"github.com/ha-install/ha-install/provision/kube"
@@ -57,9 +58,7 @@ func runningComponents(ctx context.Context, s *session.Session, ih inventory.Hos
 	if !kube.IsControlPlane(n) {
 		return nil, m, fmt.Errorf("node %s: not marked as control plane", ih.Name)
 	}
-	if h, err = s.Host(ih.Name); err != nil {
-		return nil, m, err
-	}
+	h = s.On(ih.Name)
 	if m, err = staticpod.Read(ctx, h, ih); err != nil {
 		return nil, m, err
 	}
@@ -172,10 +171,10 @@ const etcdHandshakeTimeout = 300 * time.Millisecond
 // NodeRegistered waits for a host's Node to be there: kubeadm join ends when
 // the kubelet has its certificate, some time before it registers.
 func NodeRegistered(s *session.Session, ih inventory.Host) phase.Check {
-	return phase.Check{Name: "node " + ih.Name + " to register", Run: s.WithAPI(func(ctx context.Context, client *kube.Client) error {
-		_, err := client.CoreV1().Nodes().Get(ctx, ih.Name, metav1.GetOptions{})
+	return phase.Check{Name: "node " + ih.Name + " to register", Run: func(ctx context.Context) error {
+		_, err := fetch.Node(ctx, s, ih.Name)
 		return err
-	})}
+	}}
 }
 
 // AllBackendsReachable checks that every master reaches every master through the endpoint.

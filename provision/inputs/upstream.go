@@ -74,20 +74,12 @@ func SoftwareWithEtcdStep(ctx context.Context, s *session.Session) (*bundle.Bund
 // It gets none unless the inventory asks for it. In doubt, the answer is no.
 func runsWithoutFirewall(ctx context.Context, s *session.Session) bool {
 	if !slices.ContainsFunc(s.Cluster.ControlPlanes(), func(ih inventory.Host) bool {
-		h, err := s.Host(ih.Name)
-		if err != nil {
-			return false
-		}
-		marker, err := state.ReadMarker(ctx, h)
+		marker, err := state.ReadMarker(ctx, s.On(ih.Name))
 		return err == nil && marker.Established
 	}) {
 		return false
 	}
-	client, err := s.AnyAPI(ctx)
-	if err != nil {
-		return false
-	}
-	installed, err := netpolicy.Installed(ctx, client)
+	installed, err := session.FromAPI(s, netpolicy.Installed)(ctx)
 	return err == nil && !installed
 }
 

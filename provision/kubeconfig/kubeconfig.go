@@ -29,17 +29,14 @@ import (
 func Admin(ctx context.Context, s *session.Session) (*clientcmdapi.Config, error) {
 	var seen []error
 	for _, ih := range s.Cluster.ControlPlanes() {
-		h, err := s.Host(ih.Name)
+		data, err := s.On(ih.Name).ReadFile(ctx, kubehost.AdminConf)
 		if err == nil {
-			var data []byte
-			if data, err = h.ReadFile(ctx, kubehost.AdminConf); err == nil {
-				config, err := renameKubeconfig(data, s.Cluster.Metadata.Name, "https://"+s.Endpoint())
-				if err == nil {
-					leadToMasters(config, s.Cluster, ih)
-					err = outlastRotation(ctx, s, config)
-				}
-				return config, err
+			config, err := renameKubeconfig(data, s.Cluster.Metadata.Name, "https://"+s.Endpoint())
+			if err == nil {
+				leadToMasters(config, s.Cluster, ih)
+				err = outlastRotation(ctx, s, config)
 			}
+			return config, err
 		}
 		seen = append(seen, failure.OnHost(ih.Name, err))
 	}
@@ -69,11 +66,7 @@ func outlastRotation(ctx context.Context, s *session.Session, config *clientcmda
 // readRotation asks all masters that answer: one that an earlier release has joined has no record.
 func readRotation(ctx context.Context, s *session.Session) (*pki.Rotation, error) {
 	for _, ih := range s.Connected(s.Cluster.ControlPlanes()) {
-		h, err := s.Host(ih.Name)
-		if err != nil {
-			continue
-		}
-		if rotation, err := state.ReadRotation(ctx, h); rotation != nil || err != nil {
+		if rotation, err := state.ReadRotation(ctx, s.On(ih.Name)); rotation != nil || err != nil {
 			return rotation, failure.OnHost(ih.Name, err)
 		}
 	}

@@ -53,11 +53,8 @@ func NotAdopted(k *node.Kit) []inventory.Host {
 func sign(k *node.Kit, ih inventory.Host, rule Rule) phase.Phase {
 	var old *x509.Certificate
 	change := phase.Change{Kind: phase.ChangeCertificate, Name: certs.KubeletServer, Text: "signed with the cluster's CA", Withheld: phase.WithheldGenerated}
-	done := func(ctx context.Context) (bool, error) {
-		h, err := k.Host(ih.Name)
-		if err == nil {
-			old, err = read(ctx, h)
-		}
+	done := func(ctx context.Context) (_ bool, err error) {
+		old, err = read(ctx, k.On(ih.Name))
 		return old == nil || !rule.selects(old, k.Secrets.CA.SignedNode(old), time.Now()), err
 	}
 	return phase.Phase{

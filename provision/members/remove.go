@@ -6,14 +6,12 @@ import (
 	"slices"
 	"strings"
 
-	apierrors "k8s.io/apimachinery/pkg/api/errors"
-	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
-
 	"github.com/ha-install/ha-install/inventory"
 	"github.com/ha-install/ha-install/provision/balancer"
 	"github.com/ha-install/ha-install/provision/cordon"
 	"github.com/ha-install/ha-install/provision/etcd"
 	"github.com/ha-install/ha-install/provision/failure"
+	"github.com/ha-install/ha-install/provision/internal/fetch"
 	"github.com/ha-install/ha-install/provision/internal/hold"
 	"github.com/ha-install/ha-install/provision/internal/rejoin"
 	"github.com/ha-install/ha-install/provision/kube"
@@ -63,7 +61,7 @@ func (r *removal) begin(ctx context.Context) (err error) {
 }
 
 // probeMembership looks up the host's etcd member and Node.
-func (r *removal) probeMembership(ctx context.Context) error {
+func (r *removal) probeMembership(ctx context.Context) (err error) {
 	if r.leaving.Role == inventory.RoleControlPlane {
 		v, err := r.current.Etcd.Gate(ctx, quorum.Want{What: "probe " + r.Host, Learners: quorum.AnyLearners}, etcd.PreGateBudget)
 		if err != nil {
@@ -76,15 +74,7 @@ func (r *removal) probeMembership(ctx context.Context) error {
 			return err
 		}
 	}
-	client, err := r.remaining.AnyAPI(ctx)
-	if err != nil {
-		return err
-	}
-	_, err = client.CoreV1().Nodes().Get(ctx, r.Host, metav1.GetOptions{})
-	r.node = err == nil
-	if apierrors.IsNotFound(err) {
-		return nil
-	}
+	r.node, err = fetch.HasNode(ctx, r.remaining.Session, r.Host)
 	return err
 }
 

@@ -8,13 +8,11 @@ import (
 	"slices"
 	"strings"
 
-	apierrors "k8s.io/apimachinery/pkg/api/errors"
-	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
-
 	"github.com/ha-install/ha-install/inventory"
 	"github.com/ha-install/ha-install/provision/apply"
 	"github.com/ha-install/ha-install/provision/etcd"
 	"github.com/ha-install/ha-install/provision/failure"
+	"github.com/ha-install/ha-install/provision/internal/fetch"
 	"github.com/ha-install/ha-install/provision/internal/rehearse"
 	"github.com/ha-install/ha-install/provision/internal/safeguard"
 	"github.com/ha-install/ha-install/provision/layout"
@@ -132,11 +130,7 @@ func (r *replacement) probeLost(ctx context.Context) error {
 		return cmp.Or(r.remaining.RequireTunnels(ctx, r.remaining.Cluster.ControlPlanes()), r.noQuorumError(v, nil))
 	}
 	r.findUncleaned(v)
-	client, err := r.remaining.AnyAPI(ctx)
-	if err != nil {
-		return err
-	}
-	noted, err := client.Noted(ctx, noteReplacing)
+	noted, err := session.FromAPI(r.remaining.Session, readNote)(ctx)
 	if err != nil {
 		return err
 	}
@@ -146,9 +140,7 @@ func (r *replacement) probeLost(ctx context.Context) error {
 		if m, ok := v.Find(0, layout.PeerURL(l.known)); ok && m.Role != quorum.NoRole {
 			l.member = m
 		}
-		_, err := client.CoreV1().Nodes().Get(ctx, l.Name, metav1.GetOptions{})
-		l.node = err == nil
-		if err != nil && !apierrors.IsNotFound(err) {
+		if l.node, err = fetch.HasNode(ctx, r.remaining.Session, l.Name); err != nil {
 			return err
 		}
 	}

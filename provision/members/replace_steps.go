@@ -89,11 +89,7 @@ func (r *replacement) recordEnd() phase.Phase {
 		if !r.nothingLeft() {
 			return false, nil
 		}
-		client, err := r.remaining.AnyAPI(ctx)
-		if err != nil {
-			return false, err
-		}
-		noted, err := client.Noted(ctx, noteReplacing)
+		noted, err := session.FromAPI(r.remaining.Session, readNote)(ctx)
 		begun, _ := r.parseNote(noted)
 		return !begun || strings.HasSuffix(noted, noteEnded), err
 	}, func() string { return r.note() + noteEnded })
@@ -256,4 +252,8 @@ func (r *replacement) plannedJoin(name string) phase.Phase {
 			}, nil
 		},
 	}
+}
+
+func readNote(ctx context.Context, client *kube.Client) (string, error) {
+	return client.Noted(ctx, noteReplacing)
 }

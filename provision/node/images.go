@@ -217,10 +217,6 @@ func predictImages(ctx context.Context, k *Kit, ih inventory.Host, purposes []st
 	if k.Bundle == nil {
 		return phase.AlreadyDone, nil, nil
 	}
-	h, err := k.Host(ih.Name)
-	if err != nil {
-		return phase.NotKnown, nil, err
-	}
 	if due, err := findImagesDue(ctx, k, ih, purposes); err == nil {
 		if due.none() {
 			return phase.AlreadyDone, nil, nil
@@ -231,7 +227,7 @@ func predictImages(ctx context.Context, k *Kit, ih inventory.Host, purposes []st
 	if err != nil {
 		return phase.NotKnown, nil, err
 	}
-	seen, err := h.Stat(ctx, containerdState)
+	seen, err := k.On(ih.Name).Stat(ctx, containerdState)
 	switch {
 	case err != nil:
 		return phase.NotKnown, nil, err

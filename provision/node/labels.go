@@ -11,6 +11,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/ha-install/ha-install/inventory"
+	"github.com/ha-install/ha-install/provision/internal/fetch"
 	"github.com/ha-install/ha-install/provision/kube"
 	"github.com/ha-install/ha-install/provision/phase"
 	"github.com/ha-install/ha-install/provision/session"
@@ -26,7 +27,7 @@ func Labels(k *Kit, ih inventory.Host) phase.Phase {
 			d, err := l.compare(ctx)
 			return err == nil && !d.Changed, err
 		},
-		Do:    l.reconcile,
+		Do:    k.WithAPI(l.reconcile),
 		After: []string{"init", "join"},
 		Explain: session.FromAPI(k.Session, func(ctx context.Context, client *kube.Client) ([]phase.Change, error) {
 			n, err := client.CoreV1().Nodes().Get(ctx, ih.Name, metav1.GetOptions{})
@@ -69,22 +70,14 @@ type nodeLabels struct {
 }
 
 func (l nodeLabels) compare(ctx context.Context) (kube.NodeDifference, error) {
-	client, err := l.kit.AnyAPI(ctx)
-	if err != nil {
-		return kube.NodeDifference{}, err
-	}
-	n, err := client.CoreV1().Nodes().Get(ctx, l.node, metav1.GetOptions{})
+	n, err := fetch.Node(ctx, l.kit.Session, l.node)
 	if err != nil {
 		return kube.NodeDifference{}, err
 	}
 	return l.settings.Reconcile(n), nil
 }
 
-func (l nodeLabels) reconcile(ctx context.Context) error {
-	client, err := l.kit.AnyAPI(ctx)
-	if err != nil {
-		return err
-	}
+func (l nodeLabels) reconcile(ctx context.Context, client *kube.Client) error {
 	return client.ReconcileNode(ctx, l.node, l.settings)
 }
 
@@ -95,7 +88,7 @@ func (l nodeLabels) ensureRecord(ctx context.Context) error {
 	if err != nil || !d.Unrecorded {
 		return err
 	}
-	return phase.Nudge(ctx, l.reconcile)
+	return phase.Nudge(ctx, l.kit.WithAPI(l.reconcile))
 }
 
 func coreTaints(ih inventory.Host) []corev1.Taint {

@@ -32,9 +32,7 @@ type hostPackages struct {
 // packagesOf fails if a bundle has packages, but none for the host's distribution. Preflight
 // checks that too, but the host may have been reinstalled since.
 func packagesOf(ctx context.Context, k *Kit, ih inventory.Host) (p hostPackages, err error) {
-	if p.host, err = k.Host(ih.Name); err != nil {
-		return p, err
-	}
+	p.host = k.On(ih.Name)
 	if p.platform, err = k.Platform(ctx, ih.Name); err != nil {
 		return p, err
 	}

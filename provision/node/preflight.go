@@ -88,10 +88,7 @@ func RunPreflight(ctx context.Context, s *session.Session, software *bundle.Bund
 // name.
 func runningCAFingerprint(ctx context.Context, s *session.Session) string {
 	for _, ih := range s.Cluster.ControlPlanes() {
-		h, err := s.Host(ih.Name)
-		if err != nil {
-			continue
-		}
+		h := s.On(ih.Name)
 		if seen, err := h.Stat(ctx, layout.EtcdMemberDir); err != nil || len(seen) == 0 {
 			continue
 		}

@@ -10,10 +10,10 @@ import (
 
 	corev1 "k8s.io/api/core/v1"
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
-	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/ha-install/ha-install/inventory"
 	"github.com/ha-install/ha-install/provision/gate"
+	"github.com/ha-install/ha-install/provision/internal/fetch"
 	"github.com/ha-install/ha-install/provision/internal/kubeletflags"
 	"github.com/ha-install/ha-install/provision/kube"
 	"github.com/ha-install/ha-install/provision/kubehost"
@@ -95,12 +95,12 @@ func (r repairer) phase() phase.Phase {
 	return phase.Phase{
 		Name: repairPhase, Host: r.ih.Name,
 		Done: func(ctx context.Context) (bool, error) {
-			_, repair, err := r.read(ctx)
+			repair, err := r.read(ctx)
 			return !repair.due(), err
 		},
-		Do: r.do,
+		Do: r.WithAPI(r.do),
 		Explain: func(ctx context.Context) ([]phase.Change, error) {
-			_, repair, err := r.read(ctx)
+			repair, err := r.read(ctx)
 			return repair.explain(r.ih.Name), err
 		},
 	}
@@ -113,28 +113,24 @@ type repairer struct {
 	roleOnly bool
 }
 
-func (r repairer) read(ctx context.Context) (*kube.Client, nodeRepair, error) {
-	client, err := r.AnyAPI(ctx)
-	if err != nil {
-		return nil, nodeRepair{}, err
-	}
-	n, err := client.CoreV1().Nodes().Get(ctx, r.ih.Name, metav1.GetOptions{})
+func (r repairer) read(ctx context.Context) (nodeRepair, error) {
+	n, err := fetch.Node(ctx, r.Session, r.ih.Name)
 	if err == nil && r.roleOnly && kube.IsControlPlane(n) {
-		return client, nodeRepair{}, nil
+		return nodeRepair{}, nil
 	}
 	if !apierrors.IsNotFound(err) {
-		return client, decideRepair(r.whole, r.ih, n), err
+		return decideRepair(r.whole, r.ih, n), err
 	}
 	if r.ih.Role == inventory.RoleWorker {
 		if seen, err := r.On(r.ih.Name).Stat(ctx, kubehost.KubeletConf); len(seen) == 0 { // it must join again
-			return client, nodeRepair{}, err
+			return nodeRepair{}, err
 		}
 	}
-	return client, decideRepair(r.whole, r.ih, nil), nil
+	return decideRepair(r.whole, r.ih, nil), nil
 }
 
-func (r repairer) do(ctx context.Context) error {
-	client, repair, err := r.read(ctx)
+func (r repairer) do(ctx context.Context, client *kube.Client) error {
+	repair, err := r.read(ctx)
 	if err != nil {
 		return err
 	}

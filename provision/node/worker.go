@@ -7,13 +7,11 @@ import (
 	"sync/atomic"
 	"time"
 
-	apierrors "k8s.io/apimachinery/pkg/api/errors"
-	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
-
 	"github.com/ha-install/ha-install/inventory"
 	"github.com/ha-install/ha-install/provision/gate"
 	"github.com/ha-install/ha-install/provision/host"
 	"github.com/ha-install/ha-install/provision/hostfiles"
+	"github.com/ha-install/ha-install/provision/internal/fetch"
 	"github.com/ha-install/ha-install/provision/kube"
 	"github.com/ha-install/ha-install/provision/kubehost"
 	"github.com/ha-install/ha-install/provision/phase"
@@ -34,18 +32,10 @@ func JoinWorker(k *Kit, ih inventory.Host) phase.Phase {
 			if err != nil || len(seen) == 0 {
 				return false, err
 			}
-			client, err := k.AnyAPI(ctx)
-			if err != nil {
-				return false, err
-			}
-			_, err = client.CoreV1().Nodes().Get(ctx, ih.Name, metav1.GetOptions{})
-			if apierrors.IsNotFound(err) {
-				return false, nil
-			}
-			return err == nil, err
+			return fetch.HasNode(ctx, k.Session, ih.Name)
 		},
 		Needs: []phase.Check{gate.EndpointReachableFrom(k.Session, ih)},
-		Do: func(ctx context.Context) error {
+		Do: k.WithAPI(func(ctx context.Context, client *kube.Client) error {
 			if lost, err := lostKubeconfig(ctx, k, ih); lost != nil || err != nil {
 				return cmp.Or(err, hostfiles.Put(ctx, h, lost))
 			}
@@ -59,8 +49,8 @@ func JoinWorker(k *Kit, ih inventory.Host) phase.Phase {
 					return err
 				}
 			}
-			return kubeadmJoin(ctx, k, ih)
-		},
+			return kubeadmJoin(ctx, k, client, ih)
+		}),
 		Gate:        []phase.Check{gate.KubeletHealthy(k.Session, ih), gate.NodeRegistered(k.Session, ih)},
 		GateTimeout: timing.JoinTimeout,
 		After:       []string{"init", repairPhase},
@@ -80,29 +70,21 @@ func JoinWorker(k *Kit, ih inventory.Host) phase.Phase {
 	}
 }
 
-func kubeadmJoin(ctx context.Context, k *Kit, ih inventory.Host) error {
+func kubeadmJoin(ctx context.Context, k *Kit, client *kube.Client, ih inventory.Host) error {
 	if _, given := k.Cluster.Spec.Kubeadm.KubeletConfiguration["resolvConf"]; !given {
-		client, err := k.AnyAPI(ctx)
-		if err == nil {
-			err = client.UnsetResolvConf(ctx)
-		}
-		if err != nil {
+		if err := client.UnsetResolvConf(ctx); err != nil {
 			return err
 		}
 	}
-	return withJoinToken(ctx, k, ih, func(h host.Host) error {
+	return withJoinToken(ctx, k, client, ih, func(h host.Host) error {
 		return kubehost.Kubeadm(ctx, h, "join", phase.Sayer(ctx), "--config", kubehost.JoinConfig)
 	})
 }
 
 // withJoinToken uploads the join documents with a token for this join only. It deletes the
 // token and its file afterwards, even if do fails.
-func withJoinToken(ctx context.Context, k *Kit, ih inventory.Host, do func(host.Host) error) (err error) {
+func withJoinToken(ctx context.Context, k *Kit, client *kube.Client, ih inventory.Host, do func(host.Host) error) (err error) {
 	h := k.On(ih.Name)
-	client, err := k.AnyAPI(ctx)
-	if err != nil {
-		return err
-	}
 	token, err := client.CreateToken(ctx, timing.JoinTokenTTL)
 	if err != nil {
 		return err

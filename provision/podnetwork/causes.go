@@ -62,11 +62,7 @@ func likelyCauses(ctx context.Context, s *session.Session) []string {
 	})
 	causes := slices.Concat(slices.Collect(maps.Values(found))...)
 	slices.Sort(causes)
-	client, err := s.AnyAPI(ctx)
-	if err != nil {
-		return causes
-	}
-	if servers, _ := clusterdns.Find(ctx, client); servers != nil {
+	if servers, _ := session.FromAPI(s, clusterdns.Find)(ctx); servers != nil {
 		causes = append(causes, dnsCauses(SurveyDNS(ctx, s, servers), s.Cluster.Spec.Network.CNI)...)
 	}
 	return causes

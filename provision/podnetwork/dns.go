@@ -39,7 +39,7 @@ func RollOutDNS(s *session.Session) phase.Phase { return new(DNSRollout).Begin(s
 // Begin is RollOutDNS for a run that ends with r.VerifyPods.
 func (r *DNSRollout) Begin(s *session.Session) phase.Phase {
 	d := dnsStep{s, applyObjects(s, "dns", clusterdns.Objects), r}
-	return phase.Phase{Name: "dns", Done: d.done, Do: d.do, After: []string{"init", kube.CoreDNS}, Explain: d.explain, Foresee: d.predict}
+	return phase.Phase{Name: "dns", Done: d.done, Do: s.WithAPI(d.do), After: []string{"init", kube.CoreDNS}, Explain: d.explain, Foresee: d.predict}
 }
 
 // VerifyPods also finishes the rollout, if a pod has come too late for Begin.
@@ -50,7 +50,7 @@ func (r *DNSRollout) VerifyPods(s *session.Session) phase.Phase {
 		if err := work(ctx); err != nil || !r.unfinished {
 			return err
 		}
-		return phase.Nudge(ctx, dnsStep{session: s}.advanceRollout)
+		return phase.Nudge(ctx, s.WithAPI(dnsStep{session: s}.advanceRollout))
 	}
 	return p
 }
@@ -66,11 +66,7 @@ func DNSBeforeDrains(s *session.Session) phase.Phase {
 func MovingLookups(s *session.Session, rolledOut phase.Check) phase.Check {
 	return phase.Check{Name: rolledOut.Name, Every: podsPoll, Run: func(ctx context.Context) error {
 		pending := rolledOut.Run(ctx)
-		client, err := s.AnyAPI(ctx)
-		if err == nil {
-			err = phase.Nudge(ctx, func(ctx context.Context) error { return dnsStep{session: s}.moveLookups(ctx, client) })
-		}
-		return cmp.Or(pending, err)
+		return cmp.Or(pending, phase.Nudge(ctx, s.WithAPI(dnsStep{session: s}.moveLookups)))
 	}}
 }
 
@@ -78,27 +74,19 @@ func (d dnsStep) done(ctx context.Context) (bool, error) {
 	if done, err := d.objects.Done(ctx); !done || err != nil {
 		return false, err
 	}
-	due, err := d.scaleDownDue(ctx)
+	due, err := session.FromAPI(d.session, d.scaleDownDue)(ctx)
 	return !due, err
 }
 
-func (d dnsStep) scaleDownDue(ctx context.Context) (bool, error) {
-	client, err := d.session.AnyAPI(ctx)
-	if err != nil {
-		return false, err
-	}
+func (d dnsStep) scaleDownDue(ctx context.Context, client *kube.Client) (bool, error) {
 	if waiting, err := userNetworkMissing(ctx, d.session, client); waiting || err != nil {
 		return false, err
 	}
 	return clusterdns.Redundant(ctx, client)
 }
 
-func (d dnsStep) do(ctx context.Context) error {
+func (d dnsStep) do(ctx context.Context, client *kube.Client) error {
 	if err := d.objects.Do(ctx); err != nil {
-		return err
-	}
-	client, err := d.session.AnyAPI(ctx)
-	if err != nil {
 		return err
 	}
 	if waiting, err := userNetworkMissing(ctx, d.session, client); waiting || err != nil {
@@ -106,7 +94,7 @@ func (d dnsStep) do(ctx context.Context) error {
 	}
 	limited, cancel := context.WithTimeout(ctx, dnsRolloutTimeout)
 	defer cancel()
-	err = awaitPods(limited, d.session, "CoreDNS on every node", d.advanceRollout)
+	err := awaitPods(limited, d.session, "CoreDNS on every node", d.session.WithAPI(d.advanceRollout))
 	if err != nil && ctx.Err() == nil {
 		// A later phase may fix the node, such as an upgrade that sets resolvConf. verify-pods has
 		// the final say.
@@ -118,11 +106,7 @@ func (d dnsStep) do(ctx context.Context) error {
 }
 
 // advanceRollout takes one step of the rollout. It fails until the rollout is complete.
-func (d dnsStep) advanceRollout(ctx context.Context) error {
-	client, err := d.session.AnyAPI(ctx)
-	if err != nil {
-		return err
-	}
+func (d dnsStep) advanceRollout(ctx context.Context, client *kube.Client) error {
 	pending := client.DaemonsReady(ctx, clusterdns.DaemonSet, inventory.HostNames(d.session.Remaining(d.session.Cluster.Nodes())))
 	if pending == nil {
 		pending = clusterdns.ScaleDown(ctx, client)
@@ -157,7 +141,7 @@ func (d dnsStep) explain(ctx context.Context) ([]phase.Change, error) {
 	if err != nil {
 		return nil, err
 	}
-	due, err := d.scaleDownDue(ctx)
+	due, err := session.FromAPI(d.session, d.scaleDownDue)(ctx)
 	if due {
 		changes = append(changes, scaleDownDNS)
 	}

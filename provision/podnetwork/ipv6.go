@@ -11,6 +11,7 @@ import (
 	"k8s.io/apimachinery/pkg/types"
 
 	"github.com/ha-install/ha-install/inventory"
+	"github.com/ha-install/ha-install/provision/internal/fetch"
 	"github.com/ha-install/ha-install/provision/internal/gatekeeper"
 	"github.com/ha-install/ha-install/provision/internal/repoint"
 	"github.com/ha-install/ha-install/provision/kube"
@@ -54,12 +55,12 @@ func PinIPv6(s *session.Session) []phase.Phase {
 	return []phase.Phase{{
 		Name: "flannel-ipv6", After: []string{"init", "join"},
 		Done: func(ctx context.Context) (bool, error) {
-			_, due, err := unpinned(ctx, s)
+			due, err := unpinned(ctx, s)
 			return len(due) == 0, err
 		},
 		Do: func(ctx context.Context) error { return pin(ctx, s) },
 		Explain: func(ctx context.Context) (changes []phase.Change, _ error) {
-			_, due, err := unpinned(ctx, s)
+			due, err := unpinned(ctx, s)
 			for _, t := range due {
 				changes = append(changes, explain(t.node))
 			}
@@ -75,33 +76,27 @@ func PinIPv6(s *session.Session) []phase.Phase {
 type tunnelEnd struct{ node, wanted, pinned, announced string }
 
 // unpinned lists the nodes whose flannel does not use their address, or may choose another at its next start.
-func unpinned(ctx context.Context, s *session.Session) (client *kube.Client, due []tunnelEnd, err error) {
-	if client, err = s.AnyAPI(ctx); err != nil {
-		return nil, nil, err
-	}
-	list, err := client.CoreV1().Nodes().List(ctx, metav1.ListOptions{})
-	if err != nil {
-		return nil, nil, err
-	}
+func unpinned(ctx context.Context, s *session.Session) (due []tunnelEnd, _ error) {
+	nodes, err := fetch.Nodes(ctx, s)
 	wanted := map[string]string{}
 	for _, ih := range s.Remaining(s.Cluster.Nodes()) {
 		wanted[ih.Name] = ih.IPOf(inventory.IPv6).String()
 	}
-	for _, n := range list.Items {
+	for _, n := range nodes {
 		t := tunnelEnd{n.Name, wanted[n.Name], n.Annotations[flannel.PinnedIPv6], n.Annotations[flannel.AnnouncedIPv6]}
 		if t.wanted != "" && (t.pinned != t.wanted || t.announced != t.wanted) {
 			due = append(due, t)
 		}
 	}
-	return client, due, nil
+	return due, err
 }
 
 func pin(ctx context.Context, s *session.Session) error {
 	ctx, cancel := context.WithTimeout(ctx, s.ScaleTimeout(agentTimeout))
 	defer cancel()
 	var restarted []string
-	return awaitPods(ctx, s, "flannel to use the nodes' IPv6 addresses", func(ctx context.Context) error {
-		client, due, err := unpinned(ctx, s)
+	return awaitPods(ctx, s, "flannel to use the nodes' IPv6 addresses", s.WithAPI(func(ctx context.Context, client *kube.Client) error {
+		due, err := unpinned(ctx, s)
 		if err != nil || len(due) == 0 {
 			return err
 		}
@@ -123,5 +118,5 @@ func pin(ctx context.Context, s *session.Session) error {
 			waiting = append(waiting, t.node)
 		}
 		return errors.New("not yet on " + strings.Join(waiting, ", "))
-	})
+	}))
 }

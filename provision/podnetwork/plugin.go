@@ -26,40 +26,32 @@ func InstallPlugin(k *node.Kit) phase.Phase {
 
 // applyObjects returns a phase that applies objects server-side, unless they already match.
 func applyObjects(s *session.Session, name string, wanted func(context.Context, *kube.Client) ([]*unstructured.Unstructured, error)) phase.Phase {
-	read := func(ctx context.Context) (*kube.Client, []*unstructured.Unstructured, error) {
-		client, err := s.AnyAPI(ctx)
-		if err != nil {
-			return nil, nil, err
-		}
-		objects, err := wanted(ctx, client)
-		return client, objects, err
-	}
 	return phase.Phase{
 		Name: name,
-		Done: func(ctx context.Context) (bool, error) {
-			client, objects, err := read(ctx)
+		Done: session.FromAPI(s, func(ctx context.Context, client *kube.Client) (bool, error) {
+			objects, err := wanted(ctx, client)
 			if err != nil {
 				return false, err
 			}
 			differ, err := client.Differ(ctx, objects)
 			return !differ, err
-		},
-		Do: func(ctx context.Context) error {
-			client, objects, err := read(ctx)
+		}),
+		Do: s.WithAPI(func(ctx context.Context, client *kube.Client) error {
+			objects, err := wanted(ctx, client)
 			if err != nil {
 				return err
 			}
 			_, err = client.Apply(ctx, objects)
 			return err
-		},
-		Explain: func(ctx context.Context) ([]phase.Change, error) {
-			client, objects, err := read(ctx)
+		}),
+		Explain: session.FromAPI(s, func(ctx context.Context, client *kube.Client) ([]phase.Change, error) {
+			objects, err := wanted(ctx, client)
 			if err != nil {
 				return nil, err
 			}
 			differing, err := client.Differing(ctx, objects)
 			return explainObjects(differing), err
-		},
+		}),
 	}
 }
 

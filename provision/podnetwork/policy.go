@@ -27,15 +27,12 @@ type policyStep struct {
 // resumed run could not tell it from an old cluster afterwards.
 func ReconcilePolicy(k *node.Kit, newCluster bool) phase.Phase {
 	p := policyStep{k.Session, netpolicy.State{New: newCluster, Image: netpolicy.Image(k.Cluster.Spec.Network.CNI, k.Bundle)}}
-	return phase.Phase{Name: "network-policy", Done: p.done, Do: p.do, After: []string{"init"}, Explain: p.explain, Foresee: p.predict}
+	return phase.Phase{Name: "network-policy", Done: p.done, Do: k.WithAPI(p.do), After: []string{"init"}, Explain: p.explain, Foresee: p.predict}
 }
 
-func (p policyStep) decide(ctx context.Context) (*kube.Client, netpolicy.Action, error) {
-	client, err := p.session.AnyAPI(ctx)
-	if err == nil {
-		p.state.Installed, err = netpolicy.Installed(ctx, client)
-	}
-	return client, netpolicy.Decide(p.session.Cluster.Spec.Network.CNI, p.state), err
+func (p policyStep) decide(ctx context.Context) (_ netpolicy.Action, err error) {
+	p.state.Installed, err = session.FromAPI(p.session, netpolicy.Installed)(ctx)
+	return netpolicy.Decide(p.session.Cluster.Spec.Network.CNI, p.state), err
 }
 
 func (p policyStep) install() phase.Phase {
@@ -45,20 +42,20 @@ func (p policyStep) install() phase.Phase {
 }
 
 func (p policyStep) done(ctx context.Context) (bool, error) {
-	client, action, err := p.decide(ctx)
+	action, err := p.decide(ctx)
 	switch {
 	case err != nil:
 		return false, err
 	case action == netpolicy.Install:
 		return p.install().Done(ctx)
 	case action == netpolicy.Ask:
-		return true, warnUnenforcedPolicies(ctx, client)
+		return true, p.session.WithAPI(warnUnenforcedPolicies)(ctx)
 	}
 	return action == netpolicy.Leave, nil
 }
 
-func (p policyStep) do(ctx context.Context) error {
-	client, action, err := p.decide(ctx)
+func (p policyStep) do(ctx context.Context, client *kube.Client) error {
+	action, err := p.decide(ctx)
 	if err != nil {
 		return err
 	}
@@ -77,7 +74,7 @@ func (p policyStep) do(ctx context.Context) error {
 }
 
 func (p policyStep) explain(ctx context.Context) ([]phase.Change, error) {
-	_, action, err := p.decide(ctx)
+	action, err := p.decide(ctx)
 	changes := explainPolicy(action)
 	if p.session.Cluster.Spec.Network.CNI.Plugin == inventory.CNICilium {
 		changes[0].Text = "removed with its rules: NetworkPolicies are left to Cilium"

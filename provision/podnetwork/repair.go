@@ -15,6 +15,7 @@ import (
 
 	"github.com/ha-install/ha-install/inventory"
 	"github.com/ha-install/ha-install/provision/host"
+	"github.com/ha-install/ha-install/provision/internal/fetch"
 	"github.com/ha-install/ha-install/provision/internal/netplugin"
 	"github.com/ha-install/ha-install/provision/kube"
 	"github.com/ha-install/ha-install/provision/phase"
@@ -147,11 +148,7 @@ func (r networkRepair) read(ctx context.Context) (staleness, error) {
 			links.agent = append(links.agent, subnet.Addr())
 		}
 	}
-	client, err := r.AnyAPI(ctx)
-	if err != nil {
-		return staleness{}, err
-	}
-	n, err := client.CoreV1().Nodes().Get(ctx, r.node, metav1.GetOptions{})
+	n, err := fetch.Node(ctx, r.Session, r.node)
 	if apierrors.IsNotFound(err) {
 		return links.staleness(nil), nil
 	}
@@ -165,24 +162,20 @@ func (r networkRepair) do(ctx context.Context) error {
 		return err
 	}
 	if is.agent {
-		if is, err = r.restartAgent(ctx); err != nil {
+		if is, err = session.FromAPI(r.Session, r.restartAgent)(ctx); err != nil {
 			return err
 		}
 	}
-	h, err := r.Host(r.node)
-	if err != nil || len(is.pods) == 0 {
-		return err
+	if len(is.pods) == 0 {
+		return nil
 	}
 	phase.Tell(ctx, r.node+" has a new pod subnet, so its pods restart with new addresses")
-	return system.RunAll(ctx, h, r.plugin.DetachCommand(is.pods))
+	return system.RunAll(ctx, r.On(r.node), r.plugin.DetachCommand(is.pods))
 }
 
-func (r networkRepair) restartAgent(ctx context.Context) (is staleness, _ error) {
+func (r networkRepair) restartAgent(ctx context.Context, client *kube.Client) (is staleness, _ error) {
 	t := r.plugin.Traits()
-	client, err := r.AnyAPI(ctx)
-	if err == nil {
-		err = DeleteDaemonPods(ctx, client, r.node, t.Agent.Namespace, t.Agent.Name)
-	}
+	err := DeleteDaemonPods(ctx, client, r.node, t.Agent.Namespace, t.Agent.Name)
 	if err != nil {
 		return is, err
 	}

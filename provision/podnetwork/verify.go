@@ -34,15 +34,11 @@ func FirstFamilyWorks(s *session.Session) phase.Check { return podsCheck(s, fals
 func podsCheck(s *session.Session, bothFamilies bool) phase.Check {
 	return withLikelyCauses(s, phase.Check{
 		Name: "DNS and the pod network on every node", Every: podsPoll,
-		Run: func(ctx context.Context) error { return podsWork(ctx, s, bothFamilies) },
+		Run: s.WithAPI(func(ctx context.Context, client *kube.Client) error { return podsWork(ctx, s, client, bothFamilies) }),
 	})
 }
 
-func podsWork(ctx context.Context, s *session.Session, bothFamilies bool) error {
-	client, err := s.AnyAPI(ctx)
-	if err != nil {
-		return err
-	}
+func podsWork(ctx context.Context, s *session.Session, client *kube.Client, bothFamilies bool) error {
 	if waiting, err := userNetworkMissing(ctx, s, client); waiting || err != nil {
 		return err // the data-path phase tells the user what to do
 	}
@@ -56,7 +52,7 @@ func podsWork(ctx context.Context, s *session.Session, bothFamilies bool) error 
 	var asked sync.WaitGroup
 	asked.Go(func() { proxies = proxiesRun(ctx, client, nodes) })
 	asked.Go(func() { firewalls = client.DaemonsReady(ctx, netpolicy.Name, nodes) })
-	err = client.DaemonsReady(ctx, clusterdns.DaemonSet, nodes)
+	err := client.DaemonsReady(ctx, clusterdns.DaemonSet, nodes)
 	if asked.Wait(); cmp.Or(proxies, err, firewalls) != nil {
 		return cmp.Or(proxies, err, firewalls)
 	}

@@ -11,6 +11,7 @@ import (
 	"github.com/ha-install/ha-install/provision/etcd"
 	"github.com/ha-install/ha-install/provision/gate"
 	"github.com/ha-install/ha-install/provision/host"
+	"github.com/ha-install/ha-install/provision/kube"
 	"github.com/ha-install/ha-install/provision/kubehost"
 	"github.com/ha-install/ha-install/provision/layout"
 	"github.com/ha-install/ha-install/provision/phase"
@@ -130,17 +131,13 @@ func inService(s *session.Session, ih inventory.Host) []phase.Check {
 	if ih.Role == inventory.RoleLoadBalancer {
 		return nil
 	}
-	reported := phase.Check{Name: "the kubelet of " + ih.Name, Run: func(ctx context.Context) error {
+	reported := phase.Check{Name: "the kubelet of " + ih.Name, Run: s.WithAPI(func(ctx context.Context, client *kube.Client) error {
 		state, err := readBoot(ctx, s.On(ih.Name))
 		if err != nil {
 			return err
 		}
-		client, err := s.AnyAPI(ctx)
-		if err != nil {
-			return err
-		}
 		return client.NodeHasBoot(ctx, ih.Name, state.id)
-	}}
+	})}
 	return []phase.Check{reported, gate.NodeReady(s, ih)}
 }
 

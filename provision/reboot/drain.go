@@ -6,11 +6,11 @@ import (
 	"strings"
 
 	corev1 "k8s.io/api/core/v1"
-	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/ha-install/ha-install/inventory"
 	"github.com/ha-install/ha-install/provision/controlplane"
 	"github.com/ha-install/ha-install/provision/host"
+	"github.com/ha-install/ha-install/provision/internal/fetch"
 	"github.com/ha-install/ha-install/provision/internal/rehearse"
 	"github.com/ha-install/ha-install/provision/phase"
 	"github.com/ha-install/ha-install/provision/session"
@@ -55,11 +55,7 @@ func isSilent(ctx context.Context, s *session.Session, ih inventory.Host) (bool,
 	if active, err := system.UnitActive(ctx, s.On(ih.Name), "kubelet"); active || err != nil {
 		return false, err
 	}
-	client, err := s.AnyAPI(ctx)
-	if err != nil {
-		return false, err
-	}
-	n, err := client.CoreV1().Nodes().Get(ctx, ih.Name, metav1.GetOptions{})
+	n, err := fetch.Node(ctx, s, ih.Name)
 	return err == nil && slices.ContainsFunc(n.Status.Conditions, func(c corev1.NodeCondition) bool {
 		return c.Type == corev1.NodeReady && c.Status == corev1.ConditionUnknown
 	}), err

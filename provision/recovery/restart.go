@@ -72,10 +72,7 @@ func (rc *recovery) etcdAnswersAlone(ih inventory.Host, watch *diagnose.Watch) p
 		if err == nil {
 			return nil
 		}
-		h, failed := rc.Host(ih.Name)
-		if failed != nil {
-			return failed
-		}
+		h := rc.On(ih.Name)
 		if crash := watch.Check(ctx, h); crash != nil {
 			return phase.Final(crash)
 		}

@@ -95,10 +95,8 @@ func (r *ownRenewal) renew(p ownPlan) phase.Phase {
 	return phase.Phase{
 		Name: "renew", Host: r.self.Name,
 		Do: func(ctx context.Context) error {
-			h, err := r.Host(r.self.Name)
-			if err == nil {
-				_, err = host.UploadAll(ctx, h, p.files)
-			}
+			h := r.On(r.self.Name)
+			_, err := host.UploadAll(ctx, h, p.files)
 			r.ForgetClients(r.self.Name)
 			if err == nil && p.kubelet != nil {
 				err = installKubeletCertificate(ctx, h, p.kubelet, "try-restart")

@@ -4,6 +4,7 @@ import (
 	"context"
 	"time"
 
+	"github.com/ha-install/ha-install/provision/internal/fetch"
 	"github.com/ha-install/ha-install/provision/internal/unlisted"
 	"github.com/ha-install/ha-install/provision/phase"
 	"github.com/ha-install/ha-install/templates/timing"
@@ -19,9 +20,8 @@ func (r *clusterReset) begin(ctx context.Context) error {
 	}
 	ctx, cancel := timing.WithTimeout(ctx, unlistedLimit, timing.SurveyTrips)
 	defer cancel()
-	if client, err := r.AnyAPI(ctx); err == nil {
-		r.unlisted, _ = unlisted.Read(ctx, client, r.Cluster) // they only lose a notice
-	}
+	nodes, _ := fetch.Nodes(ctx, r.Session) // they only lose a notice
+	r.unlisted = unlisted.Among(nodes, r.Cluster)
 	return nil
 }
 

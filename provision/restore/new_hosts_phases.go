@@ -21,6 +21,7 @@ import (
 	"github.com/ha-install/ha-install/provision/layout"
 	"github.com/ha-install/ha-install/provision/node"
 	"github.com/ha-install/ha-install/provision/phase"
+	"github.com/ha-install/ha-install/provision/session"
 	"github.com/ha-install/ha-install/provision/state"
 	"github.com/ha-install/ha-install/provision/system"
 	"github.com/ha-install/ha-install/templates/kubeadm"
@@ -130,26 +131,22 @@ func (r *newHostsRestore) verifyNewClusterID() phase.Phase {
 // then registers with its own addresses, networks and pods. If the seed reuses a name, its
 // kubelet is stopped meanwhile, or it would recreate its mirror pods.
 func (r *newHostsRestore) deleteOldNodes() phase.Phase {
-	left := func(ctx context.Context) (*kube.Client, []string, bool, error) {
-		client, err := r.AnyAPI(ctx)
-		if err != nil {
-			return nil, nil, false, err
-		}
+	left := func(ctx context.Context, client *kube.Client) ([]string, bool, error) {
 		names, err := client.NodesWithUIDs(ctx, r.oldCluster.Nodes)
 		if err != nil {
-			return nil, nil, false, err
+			return nil, false, err
 		}
 		registered, err := controlplane.ListedAsMaster(ctx, r.Session, r.seed())
-		return client, names, registered, err
+		return names, registered, err
 	}
 	return phase.Phase{
 		Name: "lost-nodes",
-		Done: func(ctx context.Context) (bool, error) {
-			_, names, registered, err := left(ctx)
+		Done: session.FromAPI(r.Session, func(ctx context.Context, client *kube.Client) (bool, error) {
+			names, registered, err := left(ctx, client)
 			return len(names) == 0 && registered, err
-		},
-		Do: func(ctx context.Context) error {
-			client, names, registered, err := left(ctx)
+		}),
+		Do: r.WithAPI(func(ctx context.Context, client *kube.Client) error {
+			names, registered, err := left(ctx, client)
 			if err != nil {
 				return err
 			}
@@ -166,7 +163,7 @@ func (r *newHostsRestore) deleteOldNodes() phase.Phase {
 				return nil
 			}
 			return r.reregisterSeed(ctx, client)
-		},
+		}),
 		Gate:        []phase.Check{gate.NodeRegistered(r.Session, r.seed()), gate.ComponentsRunning(r.Session, r.seed())},
 		GateTimeout: timing.RestartTimeout,
 		After:       []string{"init"},

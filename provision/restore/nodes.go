@@ -8,10 +8,13 @@ import (
 
 	"github.com/ha-install/ha-install/inventory"
 	"github.com/ha-install/ha-install/provision/failure"
+	"github.com/ha-install/ha-install/provision/internal/fetch"
 	"github.com/ha-install/ha-install/provision/internal/unlisted"
+	"github.com/ha-install/ha-install/provision/kube"
 	"github.com/ha-install/ha-install/provision/node"
 	"github.com/ha-install/ha-install/provision/phase"
 	"github.com/ha-install/ha-install/provision/podnetwork"
+	"github.com/ha-install/ha-install/provision/session"
 	"github.com/ha-install/ha-install/templates/timing"
 )
 
@@ -22,11 +25,8 @@ const unlistedLimit = 10 * time.Second
 func (r *InPlace) readUnlisted(ctx context.Context) (unlisted.Nodes, error) {
 	ctx, cancel := timing.WithTimeout(ctx, unlistedLimit, timing.SurveyTrips)
 	defer cancel()
-	client, err := r.AnyAPI(ctx)
-	if err != nil {
-		return nil, err
-	}
-	return unlisted.Read(ctx, client, r.FullCluster)
+	nodes, err := fetch.Nodes(ctx, r.Session)
+	return unlisted.Among(nodes, r.FullCluster), err
 }
 
 // checkUnlisted refuses to delete the Node of a host that the restore cannot reach. Its kubelet would
@@ -73,11 +73,7 @@ func (r *InPlace) networkOfBackup(ctx context.Context) error {
 	if r.Cluster.Spec.Network.CNI.Plugin != inventory.CNICilium {
 		return nil
 	}
-	client, err := r.AnyAPI(ctx)
-	if err != nil {
-		return err
-	}
-	running, err := podnetwork.ReadRunning(ctx, client)
+	running, err := session.FromAPI(r.Session, podnetwork.ReadRunning)(ctx)
 	if err != nil || running.Flannel == nil {
 		return err
 	}
@@ -88,14 +84,7 @@ func (r *InPlace) networkOfBackup(ctx context.Context) error {
 }
 
 // familiesOfBackup fails if the restored objects lack the inventory's IPv6.
-func (r *InPlace) familiesOfBackup(ctx context.Context) error {
-	if !r.Cluster.Spec.Network.DualStack() {
-		return nil
-	}
-	client, err := r.AnyAPI(ctx)
-	if err != nil {
-		return err
-	}
+func (r *InPlace) familiesOfBackup(ctx context.Context, client *kube.Client) error {
 	if lacks, err := podnetwork.LacksIPv6(ctx, r.Cluster, client); !lacks {
 		return err
 	}
@@ -110,7 +99,7 @@ func (r *InPlace) verifyPods() phase.Phase {
 	p := r.dns.VerifyPods(r.Session)
 	work := p.Gate[0].Run
 	p.Gate[0].Run = func(ctx context.Context) error {
-		if err := cmp.Or(r.networkOfBackup(ctx), r.familiesOfBackup(ctx)); err != nil {
+		if err := cmp.Or(r.networkOfBackup(ctx), r.WithAPI(r.familiesOfBackup)(ctx)); err != nil {
 			return err
 		}
 		return work(ctx)
@@ -123,7 +112,7 @@ func (r *InPlace) renewNetwork() (stages []phase.Stage) {
 	pins := podnetwork.PinIPv6(r.Session)
 	for i, p := range pins {
 		pins[i].Done = func(ctx context.Context) (bool, error) {
-			if _, lacks := errors.AsType[*failure.ConflictError](r.familiesOfBackup(ctx)); lacks { // verifyPods says so
+			if _, lacks := errors.AsType[*failure.ConflictError](r.WithAPI(r.familiesOfBackup)(ctx)); lacks { // verifyPods says so
 				return true, nil
 			}
 			return p.Done(ctx)

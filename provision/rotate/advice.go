@@ -4,6 +4,7 @@ import (
 	"context"
 	"strings"
 
+	"github.com/ha-install/ha-install/provision/internal/fetch"
 	"github.com/ha-install/ha-install/provision/phase"
 )
 
@@ -46,7 +47,7 @@ func lastSteps(ctx context.Context, r *rotation) ([]string, error) {
 	if r.Cluster.Spec.PKI.Directory != "" {
 		lines = append(lines, "remove spec.pki.directory from the inventory: it names the old CAs")
 	}
-	nodes, err := r.unlistedNodes(ctx) // only an interrupted finish goes on with such Nodes
+	nodes, err := fetch.Unlisted(ctx, r.Session) // only an interrupted finish goes on with such Nodes
 	if len(nodes) > 0 {
 		lines = append(lines, "add these Nodes to the inventory, and run ha-install apply INVENTORY, which gives them the new CA: "+nodes.String())
 	}

@@ -12,12 +12,14 @@ import (
 
 	"github.com/ha-install/ha-install/provision/clusterdns"
 	"github.com/ha-install/ha-install/provision/internal/daemons"
+	"github.com/ha-install/ha-install/provision/internal/fetch"
 	"github.com/ha-install/ha-install/provision/internal/netplugin"
 	"github.com/ha-install/ha-install/provision/kube"
 	"github.com/ha-install/ha-install/provision/netpolicy"
 	"github.com/ha-install/ha-install/provision/phase"
 	"github.com/ha-install/ha-install/provision/pki"
 	"github.com/ha-install/ha-install/provision/podnetwork"
+	"github.com/ha-install/ha-install/provision/session"
 	"github.com/ha-install/ha-install/templates/flannel"
 	"github.com/ha-install/ha-install/templates/timing"
 )
@@ -28,7 +30,7 @@ const rootCAConfigMap, rootCAKey = "kube-root-ca.crt", "ca.crt"
 // awaitPublished waits until new pods get the CAs that the rotation wants them to trust.
 func (r *rotation) awaitPublished() phase.Phase {
 	published := phase.Check{Name: "the controller manager to publish the CAs", Run: func(ctx context.Context) error {
-		bundles, err := r.podsBundles(ctx)
+		bundles, err := session.FromAPI(r.Session, podsBundles)(ctx)
 		for _, cm := range bundles {
 			ours := cm.Namespace == metav1.NamespaceSystem || cm.Namespace == flannel.Namespace
 			if _, differs := trustIn(r.cas, []byte(cm.Data[rootCAKey])); ours && differs {
@@ -40,11 +42,7 @@ func (r *rotation) awaitPublished() phase.Phase {
 	return phase.Phase{Name: "publish", Gate: []phase.Check{published}, GateTimeout: timing.RestartTimeout}
 }
 
-func (r *rotation) podsBundles(ctx context.Context) ([]corev1.ConfigMap, error) {
-	client, err := r.AnyAPI(ctx)
-	if err != nil {
-		return nil, err
-	}
+func podsBundles(ctx context.Context, client *kube.Client) ([]corev1.ConfigMap, error) {
 	list, err := client.CoreV1().ConfigMaps(metav1.NamespaceAll).List(ctx, metav1.ListOptions{FieldSelector: "metadata.name=" + rootCAConfigMap})
 	if err != nil {
 		return nil, err
@@ -52,29 +50,18 @@ func (r *rotation) podsBundles(ctx context.Context) ([]corev1.ConfigMap, error) 
 	return list.Items, nil
 }
 
-// podsPerPage keeps a list of a large cluster within the client's timeout.
-const podsPerPage = 500
-
 // oldPods returns the pods that may have loaded only the old CA.
 func (r *rotation) oldPods(ctx context.Context) (old []corev1.Pod, err error) {
-	bundles, err := r.podsBundles(ctx)
+	bundles, err := session.FromAPI(r.Session, podsBundles)(ctx)
 	if err != nil {
 		return nil, err
 	}
-	client, err := r.AnyAPI(ctx)
-	if err != nil {
-		return nil, err
-	}
-	for page := (metav1.ListOptions{Limit: podsPerPage}); ; {
-		pods, err := client.CoreV1().Pods(metav1.NamespaceAll).List(ctx, page)
-		if err != nil {
-			return nil, err
+	err = fetch.EachPod(ctx, r.Session, func(pod corev1.Pod) {
+		if predates(r.cas, pod, bundles) {
+			old = append(old, pod)
 		}
-		old = append(old, slices.DeleteFunc(pods.Items, func(pod corev1.Pod) bool { return !predates(r.cas, pod, bundles) })...)
-		if page.Continue = pods.Continue; page.Continue == "" {
-			return old, nil
-		}
-	}
+	})
+	return old, err
 }
 
 // predates reports whether a live pod mounts its namespace's bundle, and is older than the new CA

@@ -128,7 +128,7 @@ func (s storedSecrets) requireSpace(ctx context.Context) (err error) {
 
 // writable tries one Secret in each of the first namespaces, before any master restarts.
 func (s storedSecrets) writable() phase.Check {
-	return phase.Check{Name: "Secrets to be writable", Run: func(ctx context.Context) error {
+	return phase.Check{Name: "Secrets to be writable", Run: s.WithAPI(func(ctx context.Context, client *kube.Client) error {
 		keys, err := s.Etcd.Keys(ctx, s.directory)
 		if err != nil {
 			return err
@@ -137,17 +137,13 @@ func (s storedSecrets) writable() phase.Check {
 			namespace, _, _ := strings.Cut(a, "/")
 			return strings.HasPrefix(b, namespace+"/")
 		})
-		client, err := s.AnyAPI(ctx)
-		if err != nil {
-			return err
-		}
 		hooks, err := admission.Mutating(ctx, client, "secrets")
 		if len(hooks) > 0 {
 			phase.Tell(ctx, "warning: these webhooks may change each Secret when it is stored again, as on any update: "+firstFew(hooks, ", "))
 		}
 		refusals, failed := touch(ctx, client, sample[:min(len(sample), secretsPerBatch/4)], metav1.PatchOptions{DryRun: []string{metav1.DryRunAll}})
 		return phase.Join(err, failed, refused(refusals))
-	}}
+	})}
 }
 
 func refused(refusals []string) error {

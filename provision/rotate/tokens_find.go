@@ -15,11 +15,10 @@ import (
 
 	"github.com/ha-install/ha-install/inventory"
 	"github.com/ha-install/ha-install/provision/host"
+	"github.com/ha-install/ha-install/provision/internal/fetch"
 	"github.com/ha-install/ha-install/provision/internal/kubeletflags"
 	"github.com/ha-install/ha-install/provision/kube"
-	"github.com/ha-install/ha-install/provision/phase"
 	"github.com/ha-install/ha-install/provision/session"
-	"github.com/ha-install/ha-install/templates/timing"
 )
 
 // TokenHeaders is an awk program. For each readable file among its arguments, it prints the file's
@@ -94,15 +93,8 @@ func (t *podTokens) judge(node string, files []tokenFile, headers, keyID string)
 
 func (r *keyRotation) readPodTokens(ctx context.Context) (podTokens, error) {
 	found, files := podTokens{old: map[string][]string{}}, map[string][]tokenFile{}
-	err := r.inPages(ctx, metav1.ListOptions{}, func(client *kube.Client, page metav1.ListOptions) (string, error) {
-		pods, err := client.CoreV1().Pods(metav1.NamespaceAll).List(ctx, page)
-		if err != nil {
-			return "", err
-		}
-		for _, pod := range pods.Items {
-			files[pod.Spec.NodeName] = append(files[pod.Spec.NodeName], tokenFiles(pod)...)
-		}
-		return pods.Continue, nil
+	err := fetch.EachPod(ctx, r.Session, func(pod corev1.Pod) {
+		files[pod.Spec.NodeName] = append(files[pod.Spec.NodeName], tokenFiles(pod)...)
 	})
 	if err != nil {
 		return found, err
@@ -129,11 +121,12 @@ func (r *keyRotation) readPodTokens(ctx context.Context) (podTokens, error) {
 
 // oldTokenSecrets names the Secrets with a token that works now, and needs an old key. Nothing renews those.
 func (r *keyRotation) oldTokenSecrets(ctx context.Context) (names []string, _ error) {
-	selected := metav1.ListOptions{FieldSelector: "type=" + string(corev1.SecretTypeServiceAccountToken)}
-	err := r.inPages(ctx, selected, func(client *kube.Client, page metav1.ListOptions) (string, error) {
-		secrets, err := client.CoreV1().Secrets(metav1.NamespaceAll).List(ctx, page)
+	for page := (metav1.ListOptions{FieldSelector: "type=" + string(corev1.SecretTypeServiceAccountToken), Limit: fetch.PageSize}); ; {
+		secrets, err := fetch.Patiently(ctx, r.Session, "the list of tokens", func(ctx context.Context, client *kube.Client) (*corev1.SecretList, error) {
+			return client.CoreV1().Secrets(metav1.NamespaceAll).List(ctx, page)
+		})
 		if err != nil {
-			return "", err
+			return nil, err
 		}
 		for _, s := range secrets.Items {
 			token := string(s.Data[corev1.ServiceAccountTokenKey])
@@ -143,27 +136,10 @@ func (r *keyRotation) oldTokenSecrets(ctx context.Context) (names []string, _ er
 				names = append(names, s.Namespace+"/"+s.Name)
 			}
 		}
-		return secrets.Continue, nil
-	})
-	return names, err
-}
-
-// inPages calls list until it returns no token to continue with. It first waits for an API server,
-// because an interrupted run may have left one starting.
-func (r *keyRotation) inPages(ctx context.Context, page metav1.ListOptions, list func(*kube.Client, metav1.ListOptions) (string, error)) error {
-	var client *kube.Client
-	waiting, cancel := timing.WithTimeout(ctx, phase.DefaultGateTimeout, timing.StepTrips)
-	defer cancel()
-	err := phase.Wait(waiting, phase.Check{Name: "an API server", Run: func(ctx context.Context) (err error) {
-		client, err = r.AnyAPI(ctx)
-		return err
-	}})
-	for page.Limit = podsPerPage; err == nil; {
-		if page.Continue, err = list(client, page); page.Continue == "" {
-			break
+		if page.Continue = secrets.Continue; page.Continue == "" {
+			return names, nil
 		}
 	}
-	return err
 }
 
 // oldTokenHolders has a line for each kind of holder that we can see, with its remedy.

@@ -6,14 +6,13 @@ import (
 
 	"github.com/ha-install/ha-install/inventory"
 	"github.com/ha-install/ha-install/provision/failure"
-	"github.com/ha-install/ha-install/provision/internal/unlisted"
+	"github.com/ha-install/ha-install/provision/internal/fetch"
 	"github.com/ha-install/ha-install/provision/phase"
-	"github.com/ha-install/ha-install/templates/timing"
 )
 
 // requireNobodyLeftOut refuses while a Node would not get its new certificates.
 func (r *rotation) requireNobodyLeftOut(ctx context.Context) error {
-	nodes, err := r.unlistedNodes(ctx)
+	nodes, err := fetch.Unlisted(ctx, r.Session)
 	if err != nil {
 		return err
 	}
@@ -32,18 +31,4 @@ func refuseLeftBehind(workers []inventory.Host) error {
 		Why:  "a rotation replaces only certificates of the current CAs",
 		Run:  "ha-install apply INVENTORY, which brings them back; then the same command again",
 	}
-}
-
-// unlistedNodes waits for an API server, because an interrupted run may have left one starting.
-func (r *rotation) unlistedNodes(ctx context.Context) (nodes unlisted.Nodes, _ error) {
-	ctx, cancel := timing.WithTimeout(ctx, phase.DefaultGateTimeout, timing.StepTrips)
-	defer cancel()
-	err := phase.Wait(ctx, phase.Check{Name: "the list of Nodes", Run: func(ctx context.Context) error {
-		client, err := r.AnyAPI(ctx)
-		if err == nil {
-			nodes, err = unlisted.Read(ctx, client, r.Cluster)
-		}
-		return err
-	}})
-	return nodes, err
 }

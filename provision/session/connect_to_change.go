@@ -79,12 +79,8 @@ func awaitLockHolder(holder <-chan *host.BusyError, greeted <-chan struct{}) (bu
 // lockHolder returns the holder of a host's lock. It returns nil if the lock is free or the
 // query fails; the workflow checks again when it takes the lock.
 func (s *Session) lockHolder(ctx context.Context, ih inventory.Host) *host.BusyError {
-	h, err := s.Host(ih.Name)
-	if err != nil {
-		return nil
-	}
 	ctx, cancel := timing.WithTimeout(ctx, lockHolderTimeout, timing.ReadTrips)
 	defer cancel()
-	busy, _ := h.Holder(ctx)
+	busy, _ := s.On(ih.Name).Holder(ctx)
 	return busy
 }

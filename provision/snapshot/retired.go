@@ -11,10 +11,8 @@ import (
 // a master that cannot tell: the backup's reader finds out whether a key is missing.
 func RetiredKeys(ctx context.Context, s *session.Session) (all []keyring.Key) {
 	for _, ih := range s.Connected(s.Cluster.ControlPlanes()) {
-		if h, err := s.Host(ih.Name); err == nil {
-			kept, _ := keyring.Retired(ctx, h)
-			all = append(all, kept...)
-		}
+		kept, _ := keyring.Retired(ctx, s.On(ih.Name))
+		all = append(all, kept...)
 	}
 	return all
 }

@@ -39,11 +39,7 @@ func (s overSSH) CAFingerprint(ctx context.Context) string { return CAFingerprin
 // if there is none.
 func CAFingerprint(ctx context.Context, s *session.Session) string {
 	for _, ih := range s.Cluster.ControlPlanes() {
-		h, err := s.Host(ih.Name)
-		if err != nil {
-			continue
-		}
-		if m, err := state.ReadMarker(ctx, h); err == nil && m.Cluster == s.Cluster.Metadata.Name && m.CASHA256 != "" {
+		if m, err := state.ReadMarker(ctx, s.On(ih.Name)); err == nil && m.Cluster == s.Cluster.Metadata.Name && m.CASHA256 != "" {
 			return m.CASHA256
 		}
 	}
@@ -54,10 +50,8 @@ func CAFingerprint(ctx context.Context, s *session.Session) string {
 // joined later does not know them.
 func FormerCAs(ctx context.Context, s *session.Session) (all []string) {
 	for _, ih := range s.Connected(s.Cluster.ControlPlanes()) {
-		if h, err := s.Host(ih.Name); err == nil {
-			m, _ := state.ReadMarker(ctx, h) // a master without a marker knows none
-			all = append(all, strings.Fields(m.FormerCAs)...)
-		}
+		m, _ := state.ReadMarker(ctx, s.On(ih.Name)) // a master without a marker knows none
+		all = append(all, strings.Fields(m.FormerCAs)...)
 	}
 	return all
 }
@@ -100,11 +94,7 @@ func (s overSSH) RunningVersion(ctx context.Context, on string) string {
 			if (ih.Name == on) != first {
 				continue
 			}
-			h, err := s.Host(ih.Name)
-			if err != nil {
-				continue
-			}
-			pod, err := h.ReadFile(ctx, layout.APIServerManifest)
+			pod, err := s.On(ih.Name).ReadFile(ctx, layout.APIServerManifest)
 			if err != nil {
 				continue
 			}

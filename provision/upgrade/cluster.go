@@ -81,7 +81,7 @@ func (u *clusterUpgrade) addon(name string) phase.Phase {
 	return phase.Phase{
 		Name:        name,
 		Done:        func(ctx context.Context) (bool, error) { return u.addonUpToDate(ctx, name) },
-		Do:          func(ctx context.Context) error { return u.upgradeAddon(ctx, name) },
+		Do:          u.WithAPI(func(ctx context.Context, client *kube.Client) error { return u.upgradeAddon(ctx, client, name) }),
 		Gate:        []phase.Check{u.addonRolledOut(name)},
 		GateTimeout: daemons.Timeout(u.Session),
 		Explain: func(context.Context) ([]phase.Change, error) {
@@ -118,11 +118,7 @@ func (u *clusterUpgrade) addonUpToDate(ctx context.Context, name string) (bool, 
 	return running.version == u.Cluster.Spec.Kubernetes.Version, err
 }
 
-func (u *clusterUpgrade) upgradeAddon(ctx context.Context, name string) error {
-	client, err := u.AnyAPI(ctx)
-	if err != nil {
-		return err
-	}
+func (u *clusterUpgrade) upgradeAddon(ctx context.Context, client *kube.Client, name string) error {
 	was, err := client.Addon(ctx, name)
 	if err != nil {
 		return err

@@ -24,6 +24,7 @@ import (
 	"github.com/ha-install/ha-install/provision/podnetwork"
 	"github.com/ha-install/ha-install/provision/quorum"
 	"github.com/ha-install/ha-install/provision/release"
+	"github.com/ha-install/ha-install/provision/session"
 	"github.com/ha-install/ha-install/provision/system"
 	"github.com/ha-install/ha-install/templates/kubeadm"
 	"github.com/ha-install/ha-install/templates/timing"
@@ -239,11 +240,7 @@ func (u *clusterUpgrade) dnsUpgradable() phase.Check {
 		if done, err := u.last().addon(kube.CoreDNS).Done(ctx); done || err != nil {
 			return err
 		}
-		client, err := u.AnyAPI(ctx)
-		if err != nil {
-			return err
-		}
-		installed, err := clusterdns.ReadInstalled(ctx, client)
+		installed, err := session.FromAPI(u.Session, clusterdns.ReadInstalled)(ctx)
 		if apierrors.IsNotFound(err) {
 			return nil
 		}

@@ -191,11 +191,7 @@ func (u *clusterUpgrade) unread() *clusterUpgrade {
 }
 
 // readProxyVersion leaves the version empty if there is no kube-proxy.
-func (u *clusterUpgrade) readProxyVersion(ctx context.Context) error {
-	client, err := u.AnyAPI(ctx)
-	if err != nil {
-		return err
-	}
+func (u *clusterUpgrade) readProxyVersion(ctx context.Context, client *kube.Client) error {
 	is, err := client.Addon(ctx, kube.KubeProxy)
 	if apierrors.IsNotFound(err) {
 		return nil

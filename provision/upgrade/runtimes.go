@@ -6,11 +6,11 @@ import (
 	"strings"
 
 	corev1 "k8s.io/api/core/v1"
-	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/util/version"
 
 	"github.com/ha-install/ha-install/inventory"
 	"github.com/ha-install/ha-install/provision/failure"
+	"github.com/ha-install/ha-install/provision/internal/fetch"
 	"github.com/ha-install/ha-install/provision/phase"
 )
 
@@ -26,15 +26,11 @@ func (u *clusterUpgrade) runtimesFit() phase.Check {
 		if len(keepOwn) == 0 || !needsContainerd2(to) {
 			return nil
 		}
-		client, err := u.AnyAPI(ctx)
+		nodes, err := fetch.Nodes(ctx, u.Session)
 		if err != nil {
 			return err
 		}
-		nodes, err := client.CoreV1().Nodes().List(ctx, metav1.ListOptions{})
-		if err != nil {
-			return err
-		}
-		return refuseContainerd1(to, keepOwn, nodes.Items)
+		return refuseContainerd1(to, keepOwn, nodes)
 	}}
 }
 

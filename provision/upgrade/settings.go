@@ -10,13 +10,13 @@ import (
 	"strings"
 
 	"github.com/aymanbagabas/go-udiff"
-	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	certutil "k8s.io/client-go/util/cert"
 
 	"github.com/ha-install/ha-install/inventory"
 	"github.com/ha-install/ha-install/provision/failure"
 	"github.com/ha-install/ha-install/provision/host"
 	"github.com/ha-install/ha-install/provision/internal/drift"
+	"github.com/ha-install/ha-install/provision/internal/fetch"
 	"github.com/ha-install/ha-install/provision/internal/staticpod"
 	"github.com/ha-install/ha-install/provision/kube"
 	"github.com/ha-install/ha-install/provision/kubehost"
@@ -208,11 +208,7 @@ func (u *clusterUpgrade) writtenByUs(ctx context.Context, made func(documents []
 
 // pendingFields returns the fields of a ConfigMap that differ from the inventory.
 func (u *clusterUpgrade) pendingFields(ctx context.Context, of node.ComponentConfig) ([]string, error) {
-	client, err := u.AnyAPI(ctx)
-	if err != nil {
-		return nil, err
-	}
-	cm, err := client.CoreV1().ConfigMaps(metav1.NamespaceSystem).Get(ctx, of.ConfigMap, metav1.GetOptions{})
+	cm, err := fetch.ConfigMap(ctx, u.Session, of.ConfigMap)
 	if err != nil {
 		return nil, err
 	}
@@ -237,11 +233,7 @@ type storedConfig struct {
 // clusterConfigs returns the cluster's ClusterConfiguration and, in comparable form, the
 // inventory's.
 func (u *clusterUpgrade) clusterConfigs(ctx context.Context) (running storedConfig, wanted string, err error) {
-	client, err := u.AnyAPI(ctx)
-	if err != nil {
-		return running, "", err
-	}
-	cm, err := client.CoreV1().ConfigMaps(metav1.NamespaceSystem).Get(ctx, layout.KubeadmConfigMap, metav1.GetOptions{})
+	cm, err := fetch.ConfigMap(ctx, u.Session, layout.KubeadmConfigMap)
 	if err != nil {
 		return running, "", err
 	}

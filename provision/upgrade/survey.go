@@ -9,7 +9,6 @@ import (
 	"sync"
 
 	corev1 "k8s.io/api/core/v1"
-	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/ha-install/ha-install/inventory"
 	"github.com/ha-install/ha-install/provision/balancer"
@@ -19,6 +18,7 @@ import (
 	"github.com/ha-install/ha-install/provision/failure"
 	"github.com/ha-install/ha-install/provision/gate"
 	"github.com/ha-install/ha-install/provision/host"
+	"github.com/ha-install/ha-install/provision/internal/fetch"
 	"github.com/ha-install/ha-install/provision/internal/kubeletflags"
 	"github.com/ha-install/ha-install/provision/internal/safeguard"
 	"github.com/ha-install/ha-install/provision/kube"
@@ -68,7 +68,7 @@ func (u *clusterUpgrade) decide(ctx context.Context) (err error) {
 		}
 	}
 	if len(u.onward) > 0 {
-		if err := u.readProxyVersion(ctx); err != nil {
+		if err := u.WithAPI(u.readProxyVersion)(ctx); err != nil {
 			return err
 		}
 	}
@@ -160,21 +160,17 @@ func refuse(problems []release.Problem) error {
 
 // inspectNodes reads the running versions from the masters' disks and the API.
 func (u *clusterUpgrade) inspectNodes(ctx context.Context) (map[string]nodeUpgradeState, error) {
-	client, err := u.AnyAPI(ctx)
-	if err != nil {
-		return nil, err
-	}
-	list, err := client.CoreV1().Nodes().List(ctx, metav1.ListOptions{})
+	nodes, err := fetch.Nodes(ctx, u.Session)
 	if err != nil {
 		return nil, err
 	}
 	registered := map[string]corev1.Node{}
-	for _, n := range list.Items {
+	for _, n := range nodes {
 		if registered[n.Name] = n; n.Annotations[cordon.Evicted] != "" {
 			u.awaited = append(u.awaited, n.Name)
 		}
 	}
-	u.untouched = findUntouched(list.Items, u.Session)
+	u.untouched = findUntouched(nodes, u.Session)
 	var mu sync.Mutex
 	seen := map[string]nodeUpgradeState{}
 	err = u.Each(ctx, u.Cluster.Nodes(), func(ctx context.Context, ih inventory.Host, h host.Host) (err error) {

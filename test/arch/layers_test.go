@@ -33,7 +33,7 @@ var layers = []string{
 	"addons balancer provision/internal/rehearse",
 	"node cordon",
 	"gate provision/internal/repoint provision/internal/daemons provision/internal/safeguard",
-	"endpoint inputs",
+	"endpoint inputs provision/internal/fetch",
 	"session",
 	"provision/internal/gatekeeper provision/internal/handedit",
 	"state provision/internal/applied",

@@ -10,10 +10,10 @@ import (
 	"strings"
 
 	corev1 "k8s.io/api/core/v1"
-	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/ha-install/ha-install/inventory"
 	"github.com/ha-install/ha-install/provision/host"
+	"github.com/ha-install/ha-install/provision/internal/fetch"
 	"github.com/ha-install/ha-install/provision/internal/repoint"
 	"github.com/ha-install/ha-install/provision/kube"
 	"github.com/ha-install/ha-install/provision/session"
@@ -24,7 +24,7 @@ import (
 // a client that is not connected at the moment, unless that is a workload or a Node.
 func (m *move) oldClients(ctx context.Context) (lines []string, _ error) {
 	if m.change.From.Endpoint != m.change.To.Endpoint {
-		nodes, err := m.unlistedNodes(ctx)
+		nodes, err := fetch.Unlisted(ctx, m.Session)
 		if err != nil {
 			return nil, err
 		}
@@ -39,11 +39,10 @@ func (m *move) oldClients(ctx context.Context) (lines []string, _ error) {
 		if len(pods) > 0 {
 			lines = append(lines, "pods that were given the address: "+few(pods))
 		}
-		var templates []string
-		if err := m.askAPI(ctx, "the list of workloads", func(ctx context.Context, client *kube.Client) (err error) {
-			templates, err = oldTemplates(ctx, client, m.change.From.Endpoint.Address())
-			return err
-		}); err != nil {
+		templates, err := fetch.Patiently(ctx, m.Session, "the list of workloads", func(ctx context.Context, client *kube.Client) ([]string, error) {
+			return oldTemplates(ctx, client, m.change.From.Endpoint.Address())
+		})
+		if err != nil {
 			return nil, err
 		}
 		if len(templates) > 0 {
@@ -66,27 +65,13 @@ func few(names []string) string {
 	return strings.Join(names, ", ")
 }
 
-// podsPerPage keeps a list of a large cluster within the client's timeout.
-const podsPerPage = 500
-
 func (m *move) oldPods(ctx context.Context) (names []string, err error) {
-	for page := (metav1.ListOptions{Limit: podsPerPage}); ; {
-		var pods *corev1.PodList
-		if err := m.askAPI(ctx, "the list of pods", func(ctx context.Context, client *kube.Client) (err error) {
-			pods, err = client.CoreV1().Pods(metav1.NamespaceAll).List(ctx, page)
-			return err
-		}); err != nil {
-			return nil, err
+	err = fetch.EachPod(ctx, m.Session, func(pod corev1.Pod) {
+		if mentions(&pod, m.change.From.Endpoint.Address()) {
+			names = append(names, pod.Namespace+"/"+pod.Name)
 		}
-		for i := range pods.Items {
-			if pod := &pods.Items[i]; mentions(pod, m.change.From.Endpoint.Address()) {
-				names = append(names, pod.Namespace+"/"+pod.Name)
-			}
-		}
-		if page.Continue = pods.Continue; page.Continue == "" {
-			return names, nil
-		}
-	}
+	})
+	return names, err
 }
 
 // mentions reports whether a live pod has a "host:port" in its variables or its command.

@@ -15,17 +15,7 @@ import (
 	"github.com/ha-install/ha-install/provision/netpolicy"
 	"github.com/ha-install/ha-install/provision/phase"
 	"github.com/ha-install/ha-install/provision/session"
-	"github.com/ha-install/ha-install/templates/timing"
 )
-
-// askAPI repeats a question until an API server answers it.
-func (m *move) askAPI(ctx context.Context, what string, ask func(context.Context, *kube.Client) error) error {
-	ctx, cancel := timing.WithTimeout(ctx, phase.DefaultGateTimeout, timing.StepTrips)
-	defer cancel()
-	return phase.Wait(ctx, phase.Check{Name: what, Run: m.WithAPI(func(ctx context.Context, client *kube.Client) error {
-		return ask(ctx, client)
-	})})
-}
 
 // work asks nothing of the nodes once a change has begun: going on, or back, may be what repairs them.
 func (m *move) work() rehearse.Work {

@@ -16,10 +16,9 @@ import (
 	"github.com/ha-install/ha-install/provision/controlplane"
 	"github.com/ha-install/ha-install/provision/failure"
 	"github.com/ha-install/ha-install/provision/host"
+	"github.com/ha-install/ha-install/provision/internal/fetch"
 	"github.com/ha-install/ha-install/provision/internal/gatekeeper"
 	"github.com/ha-install/ha-install/provision/internal/repoint"
-	"github.com/ha-install/ha-install/provision/internal/unlisted"
-	"github.com/ha-install/ha-install/provision/kube"
 	"github.com/ha-install/ha-install/provision/state"
 	"github.com/ha-install/ha-install/templates"
 )
@@ -109,11 +108,8 @@ func (m *move) readRunning(ctx context.Context) (r running, _ error) {
 			What: "there is no running cluster on the hosts of the inventory", Why: "no master is marked as part of it", Run: "ha-install apply INVENTORY, which creates it",
 		}
 	}
-	var address string
-	if err := m.askAPI(ctx, "kubeadm-config", func(ctx context.Context, client *kube.Client) (err error) {
-		address, err = repoint.Stored(ctx, client)
-		return err
-	}); err != nil {
+	address, err := fetch.Patiently(ctx, m.Session, "kubeadm-config", repoint.Stored)
+	if err != nil {
 		return r, err
 	}
 	name, port, err := net.SplitHostPort(address)
@@ -208,19 +204,11 @@ func (m *move) requireNobodyCutOff(ctx context.Context) error {
 	if m.change == nil || !m.Cluster.BalancesLocally() {
 		return nil
 	}
-	nodes, err := m.unlistedNodes(ctx)
+	nodes, err := fetch.Unlisted(ctx, m.Session)
 	if err != nil {
 		return err
 	}
 	return nodes.Refuse("they would get no balancer, but their kube-proxy and pod network would look for one at " + m.Endpoint())
-}
-
-func (m *move) unlistedNodes(ctx context.Context) (nodes unlisted.Nodes, err error) {
-	err = m.askAPI(ctx, "the list of Nodes", func(ctx context.Context, client *kube.Client) (err error) {
-		nodes, err = unlisted.Read(ctx, client, m.Cluster)
-		return err
-	})
-	return nodes, err
 }
 
 // readKubeconfigs finds the nodes' files that lack the endpoint.

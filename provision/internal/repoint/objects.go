@@ -36,11 +36,7 @@ func configMaps(c *inventory.Cluster, from string) []update.ConfigMap {
 
 // ConfigMaps gives kubeadm's ConfigMaps the session's endpoint in place of from, a "host:port".
 func ConfigMaps(s *session.Session, from string) phase.Phase {
-	explain := func(ctx context.Context) (changes []phase.Change, _ error) {
-		client, err := s.AnyAPI(ctx)
-		if err != nil {
-			return nil, err
-		}
+	explain := session.FromAPI(s, func(ctx context.Context, client *kube.Client) (changes []phase.Change, _ error) {
 		for _, m := range configMaps(s.Cluster, from) {
 			cm, err := m.Pending(ctx, client)
 			if err != nil {
@@ -51,7 +47,7 @@ func ConfigMaps(s *session.Session, from string) phase.Phase {
 			}
 		}
 		return changes, nil
-	}
+	})
 	return phase.Phase{
 		Name: "configmaps", Explain: explain,
 		Done: func(ctx context.Context) (bool, error) {
@@ -90,11 +86,11 @@ func Restored(s *session.Session) phase.Phase {
 	return phase.Phase{
 		Name: "endpoint",
 		Done: func(ctx context.Context) (bool, error) {
-			_, from, err := endpointOfBackup(ctx, s)
+			from, err := endpointOfBackup(ctx, s)
 			return from == "", err
 		},
-		Do: func(ctx context.Context) error {
-			client, from, err := endpointOfBackup(ctx, s)
+		Do: s.WithAPI(func(ctx context.Context, client *kube.Client) error {
+			from, err := endpointOfBackup(ctx, s)
 			if err != nil || from == "" {
 				return err
 			}
@@ -112,28 +108,26 @@ func Restored(s *session.Session) phase.Phase {
 				}
 			}
 			return update.ConfigMaps(ctx, client, all...)
-		},
+		}),
 		Explain: phase.Explains(phase.Change{Kind: phase.ChangeObject, Name: "kubeadm's ConfigMaps, kube-proxy and the pod network", Text: "for the endpoint " + s.Endpoint()}),
 	}
 }
 
 // endpointOfBackup returns "" unless the data has another endpoint than the inventory, and the
 // masters agree with the inventory. One that was only edited must not move anything.
-func endpointOfBackup(ctx context.Context, s *session.Session) (client *kube.Client, from string, err error) {
-	if client, err = s.AnyAPI(ctx); err == nil {
-		from, err = Stored(ctx, client)
-	}
+func endpointOfBackup(ctx context.Context, s *session.Session) (string, error) {
+	from, err := session.FromAPI(s, Stored)(ctx)
 	if err != nil || from == s.Endpoint() || s.Cluster.IsAdopted() {
-		return client, "", err
+		return "", err
 	}
 	admin, err := s.On(s.Cluster.ControlPlanes()[0].Name).ReadFile(ctx, kubehost.AdminConf)
 	if err != nil {
-		return nil, "", err
+		return "", err
 	}
 	if other, err := Kubeconfig(admin, s.Endpoint(), func(string) bool { return true }); other != nil || err != nil {
-		return client, "", err
+		return "", err
 	}
-	return client, from, nil
+	return from, nil
 }
 
 // Namespaces are those of the workloads that ha-install gives the endpoint.

@@ -14,6 +14,7 @@ import (
 	"github.com/ha-install/ha-install/provision/kube"
 	"github.com/ha-install/ha-install/provision/phase"
 	"github.com/ha-install/ha-install/provision/podnetwork"
+	"github.com/ha-install/ha-install/provision/session"
 	"github.com/ha-install/ha-install/templates/cilium"
 	"github.com/ha-install/ha-install/templates/flannel"
 	"github.com/ha-install/ha-install/templates/timing"
@@ -25,39 +26,34 @@ func (m *move) installBesideFlannel() phase.Phase {
 		return inputs.NetworkChart(ctx, m.Session, m.Bundle, cilium.BesideFlannel())
 	})
 	install, explain := p.Do, p.Explain
-	p.Do = func(ctx context.Context) error {
-		if err := m.labelAll(ctx, nodeState.onCilium); err != nil {
+	p.Do = m.WithAPI(func(ctx context.Context, client *kube.Client) error {
+		if err := m.labelAll(ctx, client, nodeState.onCilium); err != nil {
 			return err
 		}
 		return install(ctx)
-	}
+	})
 	p.Explain = func(ctx context.Context) ([]phase.Change, error) {
 		changes, err := explain(ctx)
 		if err != nil {
 			return nil, err
 		}
-		noticed, err := m.whatPodsNotice(ctx)
+		noticed, err := session.FromAPI(m.Session, m.whatPodsNotice)(ctx)
 		return append(changes, noticed...), err
 	}
 	p.Gate, p.GateTimeout = []phase.Check{podnetwork.OperatorRuns(m.Session)}, timing.RestartTimeout
 	return p
 }
 
-func (m *move) labelAll(ctx context.Context, moved func(nodeState) bool) error {
-	client, err := m.AnyAPI(ctx)
-	if err != nil {
-		return err
-	}
+func (m *move) labelAll(ctx context.Context, client *kube.Client, moved func(nodeState) bool) error {
 	return m.Each(ctx, m.Cluster.Nodes(), func(ctx context.Context, ih inventory.Host, _ host.Host) error {
 		return setLabel(ctx, client, ih.Name, moved(m.nodes[ih.Name]))
 	})
 }
 
-func (m *move) whatPodsNotice(ctx context.Context) ([]phase.Change, error) {
+func (m *move) whatPodsNotice(ctx context.Context, client *kube.Client) ([]phase.Change, error) {
 	all := []phase.Change{{Kind: phase.ChangeRestart, Name: "all pods", Text: "at least once, node by node; they keep reaching each other, and stay in " + m.Cluster.Spec.Network.PodCIDRs()}}
-	client, err := m.AnyAPI(ctx)
-	if err != nil || m.Cluster.Spec.Network.CNI.NetworkPolicy == inventory.NetworkPolicyIgnore {
-		return all, err
+	if m.Cluster.Spec.Network.CNI.NetworkPolicy == inventory.NetworkPolicyIgnore {
+		return all, nil
 	}
 	all = append(all, phase.Change{Kind: phase.ChangeObject, Name: "NetworkPolicies", Text: "protect no pod on a moved node until all nodes have moved"})
 	policies, err := client.NetworkingV1().NetworkPolicies(metav1.NamespaceAll).List(ctx, metav1.ListOptions{})
@@ -98,12 +94,8 @@ func (m *move) cleanHost(ih inventory.Host) phase.Phase {
 func (m *move) forgetFlannel() phase.Phase {
 	return phase.Phase{
 		Name: "forget-flannel",
-		Do: func(ctx context.Context) error {
-			if err := m.labelAll(ctx, func(nodeState) bool { return false }); err != nil {
-				return err
-			}
-			c, err := m.AnyAPI(ctx)
-			if err != nil {
+		Do: m.WithAPI(func(ctx context.Context, c *kube.Client) error {
+			if err := m.labelAll(ctx, c, func(nodeState) bool { return false }); err != nil {
 				return err
 			}
 			for _, remove := range []func(context.Context, string, metav1.DeleteOptions) error{
@@ -116,7 +108,7 @@ func (m *move) forgetFlannel() phase.Phase {
 			}
 			phase.Tell(ctx, "the cluster runs on Cilium. Older backups hold flannel, so take a new one: ha-install backup create INVENTORY")
 			return nil
-		},
+		}),
 		Explain: phase.Explains(phase.Change{Kind: phase.ChangeClean, Name: "flannel's other objects", Text: "its namespace stays"}),
 	}
 }

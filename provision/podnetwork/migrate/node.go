@@ -86,21 +86,14 @@ type turn struct {
 type step func(context.Context) error
 
 func (m *move) onNode(ih inventory.Host, steps func(turn) []step) step {
-	return func(ctx context.Context) (err error) {
-		t := turn{move: m, name: ih.Name}
-		if t.host, err = m.Host(ih.Name); err != nil {
-			return err
-		}
-		if t.client, err = m.AnyAPI(ctx); err != nil {
-			return err
-		}
-		for _, do := range steps(t) {
+	return m.WithAPI(func(ctx context.Context, client *kube.Client) error {
+		for _, do := range steps(turn{move: m, name: ih.Name, host: m.On(ih.Name), client: client}) {
 			if err := do(ctx); err != nil {
 				return err
 			}
 		}
 		return nil
-	}
+	})
 }
 
 func (t turn) listed() inventory.Host {
