@@ -10,7 +10,6 @@ import (
 	"slices"
 	"strings"
 
-	"golang.org/x/sync/errgroup"
 	corev1 "k8s.io/api/core/v1"
 	"k8s.io/apimachinery/pkg/api/meta"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
@@ -26,6 +25,7 @@ import (
 	"github.com/ha-install/ha-install/provision/internal/dependents"
 	"github.com/ha-install/ha-install/provision/internal/helm"
 	"github.com/ha-install/ha-install/provision/internal/netplugin"
+	"github.com/ha-install/ha-install/provision/internal/parallel"
 	"github.com/ha-install/ha-install/provision/kube"
 	"github.com/ha-install/ha-install/provision/phase"
 	"github.com/ha-install/ha-install/provision/session"
@@ -211,22 +211,16 @@ func (c *cluster) existing(ctx context.Context, refs []ref) ([]*unstructured.Uns
 
 // liveObjects returns the objects in the order of refs, with nil for a missing one.
 func (c *cluster) liveObjects(ctx context.Context, refs []ref) ([]*unstructured.Unstructured, error) {
-	live := make([]*unstructured.Unstructured, len(refs))
-	var reads errgroup.Group
-	reads.SetLimit(parallelRequests)
-	for i, r := range refs {
-		reads.Go(func() error {
-			resource, err := c.resource(r)
-			if err == nil {
-				live[i], err = resource.Get(ctx, r.Name, metav1.GetOptions{})
-			}
-			if isAbsent(err) {
-				return nil
-			}
-			return err
-		})
-	}
-	return live, reads.Wait()
+	return parallel.Try(parallelRequests, refs, func(r ref) (live *unstructured.Unstructured, _ error) {
+		resource, err := c.resource(r)
+		if err == nil {
+			live, err = resource.Get(ctx, r.Name, metav1.GetOptions{})
+		}
+		if isAbsent(err) {
+			return nil, nil
+		}
+		return live, err
+	})
 }
 
 func (c *cluster) delete(ctx context.Context, r ref) error {

@@ -5,10 +5,9 @@ import (
 	"errors"
 	"slices"
 
-	"golang.org/x/sync/errgroup"
-
 	"github.com/ha-install/ha-install/provision/addonsource"
 	"github.com/ha-install/ha-install/provision/failure"
+	"github.com/ha-install/ha-install/provision/internal/parallel"
 	"github.com/ha-install/ha-install/provision/phase"
 )
 
@@ -90,23 +89,17 @@ type preview struct {
 
 // previewAll returns a preview for each addon that may be due, and nil for the others.
 func (c *cluster) previewAll(ctx context.Context, addons []*addonsource.Source) ([]*preview, error) {
-	previews := make([]*preview, len(addons))
-	var reads errgroup.Group
-	reads.SetLimit(parallelAddons)
-	for i, a := range addons {
-		reads.Go(func() error {
-			p := &preview{record: c.records[a.Name], impact: &impact{addon: a.Name}}
-			current, err := c.has(ctx, a)
-			if err == nil && !current {
-				err = c.preview(ctx, a, p)
-			}
-			if p.unknown = err; err != nil || !current {
-				previews[i] = p
-			}
-			return ctx.Err()
-		})
-	}
-	return previews, reads.Wait()
+	return parallel.Try(parallelAddons, addons, func(a *addonsource.Source) (*preview, error) {
+		p := &preview{record: c.records[a.Name], impact: &impact{addon: a.Name}}
+		current, err := c.has(ctx, a)
+		if err == nil && !current {
+			err = c.preview(ctx, a, p)
+		}
+		if p.unknown = err; err != nil || !current {
+			return p, ctx.Err()
+		}
+		return nil, ctx.Err()
+	})
 }
 
 func (c *cluster) preview(ctx context.Context, a *addonsource.Source, p *preview) error {

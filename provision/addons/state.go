@@ -6,13 +6,13 @@ import (
 	"fmt"
 	"slices"
 	"strings"
-	"sync"
 
 	appsv1 "k8s.io/api/apps/v1"
 	"k8s.io/apimachinery/pkg/runtime/schema"
 
 	"github.com/ha-install/ha-install/inventory"
 	"github.com/ha-install/ha-install/provision/internal/dependents"
+	"github.com/ha-install/ha-install/provision/internal/parallel"
 	"github.com/ha-install/ha-install/provision/kube"
 )
 
@@ -57,13 +57,7 @@ func States(ctx context.Context, client *kube.Client, listed []inventory.Addon) 
 	if err != nil {
 		return unchecked(err)
 	}
-	all := make([]State, len(listed))
-	var reads sync.WaitGroup
-	for i, a := range listed {
-		reads.Go(func() { all[i] = c.stateOf(ctx, a.Name) })
-	}
-	reads.Wait()
-	return all
+	return parallel.Map(listed, func(a inventory.Addon) State { return c.stateOf(ctx, a.Name) })
 }
 
 func notChecked(err error) string {

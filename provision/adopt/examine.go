@@ -12,12 +12,12 @@ import (
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/client-go/kubernetes"
-	certutil "k8s.io/client-go/util/cert"
 	"sigs.k8s.io/yaml"
 
 	"github.com/ha-install/ha-install/inventory"
 	"github.com/ha-install/ha-install/provision/host"
 	"github.com/ha-install/ha-install/provision/internal/handedit"
+	"github.com/ha-install/ha-install/provision/internal/hostio"
 	"github.com/ha-install/ha-install/provision/kubehost"
 	"github.com/ha-install/ha-install/provision/layout"
 	"github.com/ha-install/ha-install/provision/node"
@@ -159,16 +159,12 @@ func (f *foundHost) read(ctx context.Context, c *inventory.Cluster, h host.Host)
 func (f *foundHost) said(key string) string { return strings.Join(f.says[key], " ") }
 
 func readSANs(ctx context.Context, h host.Reader) ([]string, error) {
-	data, err := h.ReadFile(ctx, kubehost.PKIDir+"/apiserver.crt")
+	serving, err := hostio.ReadCertificate(ctx, h, kubehost.PKIDir+"/apiserver.crt")
 	if err != nil {
 		return nil, err
 	}
-	chain, err := certutil.ParseCertsPEM(data)
-	if err != nil {
-		return nil, fmt.Errorf("apiserver.crt: %w", err)
-	}
-	names := slices.Clone(chain[0].DNSNames)
-	for _, ip := range chain[0].IPAddresses {
+	names := slices.Clone(serving.DNSNames)
+	for _, ip := range serving.IPAddresses {
 		names = append(names, ip.String())
 	}
 	return names, nil

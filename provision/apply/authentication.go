@@ -5,13 +5,13 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io/fs"
 	"time"
 
 	"github.com/ha-install/ha-install/inventory"
 	"github.com/ha-install/ha-install/provision/gate"
 	"github.com/ha-install/ha-install/provision/host"
 	"github.com/ha-install/ha-install/provision/hostfiles"
+	"github.com/ha-install/ha-install/provision/internal/hostio"
 	"github.com/ha-install/ha-install/provision/kube"
 	"github.com/ha-install/ha-install/provision/layout"
 	"github.com/ha-install/ha-install/provision/node"
@@ -139,24 +139,19 @@ func (r authenticationReload) undo(ctx context.Context) error {
 }
 
 func copyIfExists(ctx context.Context, h host.Host, from, to string) (bool, error) {
-	content, err := h.ReadFile(ctx, from)
-	if errors.Is(err, fs.ErrNotExist) {
-		return false, nil
+	content, err := hostio.ReadOptional(ctx, h, from)
+	if content == nil {
+		return false, err
 	}
-	if err == nil {
-		_, err = h.Upload(ctx, host.File{Path: to, Mode: 0o600, Content: content})
-	}
+	_, err = h.Upload(ctx, host.File{Path: to, Mode: 0o600, Content: content})
 	return err == nil, err
 }
 
 // awaitReload waits until the API server uses f. If it cannot verify that, it tells the user.
 func (r authenticationReload) awaitReload(ctx context.Context, h host.Reader, f host.File) error {
 	name := r.node.Name
-	manifest, err := h.ReadFile(ctx, layout.APIServerManifest)
-	if errors.Is(err, fs.ErrNotExist) {
-		return nil
-	}
-	if err != nil {
+	manifest, err := hostio.ReadOptional(ctx, h, layout.APIServerManifest)
+	if manifest == nil {
 		return err
 	}
 	if !bytes.Contains(manifest, []byte("--authentication-config="+f.Path)) {

@@ -8,10 +8,10 @@ import (
 	"slices"
 	"strconv"
 	"strings"
-	"sync"
 	"time"
 
 	"github.com/ha-install/ha-install/inventory"
+	"github.com/ha-install/ha-install/provision/internal/parallel"
 	"github.com/ha-install/ha-install/provision/session"
 )
 
@@ -58,14 +58,7 @@ func (r Report) Clean() bool { return r.Counts[Fail]+r.Counts[Unchecked] == 0 }
 
 // Run reads all nodes and judges them.
 func Run(ctx context.Context, s *session.Session) Report {
-	nodes := s.Cluster.Nodes()
-	all := make([]facts, len(nodes))
-	var reading sync.WaitGroup
-	for i, ih := range nodes {
-		reading.Go(func() { all[i] = gather(ctx, s, ih) })
-	}
-	reading.Wait()
-	r := judge(all)
+	r := judge(parallel.Map(s.Cluster.Nodes(), func(ih inventory.Host) facts { return gather(ctx, s, ih) }))
 	r.Cluster, r.At = s.Cluster.Metadata.Name, time.Now().UTC().Truncate(time.Second)
 	return r
 }

@@ -3,9 +3,7 @@ package balancer
 import (
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
-	"io/fs"
 	"net"
 	"slices"
 
@@ -15,6 +13,7 @@ import (
 	"github.com/ha-install/ha-install/provision/host"
 	"github.com/ha-install/ha-install/provision/hostfiles"
 	"github.com/ha-install/ha-install/provision/internal/declared"
+	"github.com/ha-install/ha-install/provision/internal/hostio"
 	"github.com/ha-install/ha-install/provision/node"
 	"github.com/ha-install/ha-install/provision/phase"
 	"github.com/ha-install/ha-install/provision/session"
@@ -39,11 +38,8 @@ func Configure(k *node.Kit, ih inventory.Host) phase.Phase {
 // warnDroppedPeers warns about keepalived peers that are no longer in the inventory. They stop
 // receiving VRRP advertisements, so any that still run take the VIP too.
 func warnDroppedPeers(ctx context.Context, s *session.Session, ih inventory.Host, movedFrom []string) error {
-	before, err := s.On(ih.Name).ReadFile(ctx, templates.KeepalivedPath)
-	if errors.Is(err, fs.ErrNotExist) {
-		return nil
-	}
-	if err != nil {
+	before, err := hostio.ReadOptional(ctx, s.On(ih.Name), templates.KeepalivedPath)
+	if before == nil {
 		return err
 	}
 	for _, address := range templates.KeepalivedPeers(before) {

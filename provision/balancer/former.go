@@ -2,14 +2,13 @@ package balancer
 
 import (
 	"context"
-	"errors"
-	"io/fs"
 	"slices"
 
 	"github.com/ha-install/ha-install/inventory"
 	"github.com/ha-install/ha-install/provision/haproxy"
 	"github.com/ha-install/ha-install/provision/host"
 	"github.com/ha-install/ha-install/provision/hostfiles"
+	"github.com/ha-install/ha-install/provision/internal/hostio"
 	"github.com/ha-install/ha-install/provision/node"
 	"github.com/ha-install/ha-install/provision/phase"
 	"github.com/ha-install/ha-install/provision/session"
@@ -77,10 +76,7 @@ func retireWhile(s *session.Session, ih inventory.Host, file string, stop func(c
 	return phase.Phase{
 		Name: "retire", Host: ih.Name,
 		Done: func(ctx context.Context) (bool, error) {
-			content, err := h.ReadFile(ctx, file)
-			if errors.Is(err, fs.ErrNotExist) {
-				return true, nil
-			}
+			content, err := hostio.ReadOptional(ctx, h, file)
 			return !hostfiles.HasHeader(content), err
 		},
 		Do: func(ctx context.Context) error {

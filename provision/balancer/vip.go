@@ -10,6 +10,7 @@ import (
 	"github.com/ha-install/ha-install/provision/host"
 	"github.com/ha-install/ha-install/provision/node"
 	"github.com/ha-install/ha-install/provision/phase"
+	"github.com/ha-install/ha-install/provision/session"
 )
 
 // SplitVIPMessage describes the problem when several hosts hold the VIP.
@@ -22,20 +23,13 @@ func OneVIPHolder(k *node.Kit) phase.Check {
 	vip := k.Cluster.Spec.LoadBalancer.VIP
 	return phase.Check{Name: "one host to hold " + vip, Run: func(ctx context.Context) error {
 		hosts := k.Connected(append(k.Cluster.Balancers(), node.RetiringBalancers(k.Cluster, k.Facts)...))
-		held := make([]bool, len(hosts))
-		err := k.Each(ctx, hosts, func(ctx context.Context, ih inventory.Host, h host.Host) (err error) {
-			held[slices.IndexFunc(hosts, func(o inventory.Host) bool { return o.Name == ih.Name })], err = node.HoldsVIP(ctx, k.Cluster, h)
-			return err
+		held, err := session.Gather(ctx, k.Session, hosts, func(ctx context.Context, _ inventory.Host, h host.Host) (bool, error) {
+			return node.HoldsVIP(ctx, k.Cluster, h)
 		})
 		if err != nil {
 			return err
 		}
-		var holders []string
-		for i, h := range hosts {
-			if held[i] {
-				holders = append(holders, h.Name)
-			}
-		}
+		holders := slices.DeleteFunc(inventory.HostNames(hosts), func(name string) bool { return !held[name] })
 		switch len(holders) {
 		case 0:
 			return errors.New("no host holds it")

@@ -6,6 +6,7 @@ import (
 
 	"github.com/ha-install/ha-install/inventory"
 	"github.com/ha-install/ha-install/provision/host"
+	"github.com/ha-install/ha-install/provision/internal/hostio"
 	"github.com/ha-install/ha-install/provision/kubehost"
 	"github.com/ha-install/ha-install/provision/layout"
 	"github.com/ha-install/ha-install/templates/timing"
@@ -102,6 +103,5 @@ func swapStaged(ctx context.Context, h host.Host, ih inventory.Host, files []hos
 // RestartOwed reports whether a swap was interrupted. Its files may all be in place, with a
 // kubelet that nothing restarts.
 func RestartOwed(ctx context.Context, h host.Reader) (bool, error) {
-	seen, err := h.Stat(ctx, layout.RestartOwedFile)
-	return len(seen) > 0, err
+	return hostio.Exists(ctx, h, layout.RestartOwedFile)
 }

@@ -5,25 +5,16 @@ import (
 	"context"
 	"slices"
 
-	"golang.org/x/sync/errgroup"
 	corev1 "k8s.io/api/core/v1"
 
 	"github.com/ha-install/ha-install/provision/internal/fetch"
+	"github.com/ha-install/ha-install/provision/internal/parallel"
 	"github.com/ha-install/ha-install/provision/kube"
 	"github.com/ha-install/ha-install/provision/phase"
 )
 
 // requestsAtOnce bounds the requests of a step for the whole cluster.
 const requestsAtOnce = 64
-
-func forEach[T any](items []T, f func(T) error) error {
-	var all errgroup.Group
-	all.SetLimit(requestsAtOnce)
-	for _, item := range items {
-		all.Go(func() error { return f(item) })
-	}
-	return all.Wait()
-}
 
 func (d *Drainer) nodesWhere(ctx context.Context, is func(corev1.Node) bool) (names []string, _ error) {
 	nodes, err := fetch.Nodes(ctx, d.Session)
@@ -54,15 +45,12 @@ func (d *Drainer) CordonAll() phase.Phase {
 			if err != nil {
 				return err
 			}
-			notes := make([]map[string]string, len(names)) // all come first: an operator may react to the first cordon
-			err = forEach(names, func(name string) (err error) {
-				notes[slices.Index(names, name)], err = d.note(ctx, client, name)
-				return err
-			})
+			// All notes come first: an operator may react to the first cordon.
+			notes, err := parallel.Try(requestsAtOnce, names, func(name string) (map[string]string, error) { return d.note(ctx, client, name) })
 			if err != nil {
 				return err
 			}
-			return forEach(names, func(name string) error {
+			return parallel.Each(requestsAtOnce, names, func(name string) error {
 				return client.CordonNoting(ctx, name, d.Owner, notes[slices.Index(names, name)])
 			})
 		}),
@@ -77,7 +65,7 @@ func (d *Drainer) UncordonAll() phase.Phase {
 		Name: "uncordon", Done: d.noNode(ours), After: []string{"start-kubelet"},
 		Do: d.Session.WithAPI(func(ctx context.Context, client *kube.Client) error {
 			names, err := d.nodesWhere(ctx, ours)
-			return cmp.Or(err, forEach(names, func(name string) error {
+			return cmp.Or(err, parallel.Each(requestsAtOnce, names, func(name string) error {
 				_, err := client.Uncordon(ctx, name, d.Owner)
 				return err
 			}))

@@ -12,6 +12,7 @@ import (
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
+	"github.com/ha-install/ha-install/provision/internal/parallel"
 	"github.com/ha-install/ha-install/provision/kube"
 	"github.com/ha-install/ha-install/provision/phase"
 	"github.com/ha-install/ha-install/provision/session"
@@ -126,7 +127,7 @@ func (d *Drainer) StopPodsWithVolumes() phase.Phase {
 
 // stopPods waits until the pods are gone, which a kubelet allows only after their volumes are unmounted.
 func (d *Drainer) stopPods(ctx context.Context, client *kube.Client, pods []corev1.Pod) error {
-	err := forEach(pods, func(p corev1.Pod) error {
+	err := parallel.Each(requestsAtOnce, pods, func(p corev1.Pod) error {
 		err := client.CoreV1().Pods(p.Namespace).Delete(ctx, p.Name, *metav1.NewPreconditionDeleteOptions(string(p.UID)))
 		if apierrors.IsNotFound(err) || apierrors.IsConflict(err) {
 			return nil

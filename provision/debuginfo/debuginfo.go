@@ -10,12 +10,11 @@ import (
 	"errors"
 	"maps"
 	"slices"
-	"sync"
 	"time"
 
 	"github.com/ha-install/ha-install/inventory"
-	"github.com/ha-install/ha-install/provision/host"
 	"github.com/ha-install/ha-install/provision/internal/diagnose"
+	"github.com/ha-install/ha-install/provision/internal/parallel"
 	"github.com/ha-install/ha-install/provision/session"
 	"github.com/ha-install/ha-install/templates/timing"
 )
@@ -31,20 +30,16 @@ const hostTimeout = time.Minute
 func Collect(ctx context.Context, s *session.Session) map[string][]byte {
 	ctx, cancel := timing.WithTimeout(ctx, hostTimeout, timing.StepTrips)
 	defer cancel()
-	var mu sync.Mutex
-	files := map[string][]byte{}
-	_ = s.Each(ctx, s.Cluster.Spec.Hosts, func(ctx context.Context, ih inventory.Host, h host.Host) error { // errors are content here
-		out, err := h.Query(ctx, "sh", "-c", Script, "ha-install-debug")
-		if err != nil {
-			out = []byte(err.Error() + "\n")
+	hosts, files := s.Cluster.Spec.Hosts, map[string][]byte{}
+	texts := parallel.Map(hosts, func(ih inventory.Host) []byte {
+		out, err := s.On(ih.Name).Query(ctx, "sh", "-c", Script, "ha-install-debug")
+		if err != nil { // errors are content here
+			return []byte(err.Error() + "\n")
 		}
-		mu.Lock()
-		defer mu.Unlock()
-		files["hosts/"+ih.Name+".txt"] = out
-		return nil
+		return out
 	})
-	for name, err := range s.Down() {
-		files["hosts/"+name+".txt"] = []byte(err.Error() + "\n")
+	for i, ih := range hosts {
+		files["hosts/"+ih.Name+".txt"] = texts[i]
 	}
 	return files
 }

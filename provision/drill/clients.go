@@ -13,6 +13,7 @@ import (
 
 	"github.com/ha-install/ha-install/inventory"
 	"github.com/ha-install/ha-install/provision/endpoint"
+	"github.com/ha-install/ha-install/provision/internal/parallel"
 	"github.com/ha-install/ha-install/provision/kube"
 	"github.com/ha-install/ha-install/provision/kubeconfig"
 	"github.com/ha-install/ha-install/provision/phase"
@@ -98,12 +99,7 @@ const (
 func (c clients) await(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, steadyBudget)
 	defer cancel()
-	errs := make([]error, len(c))
-	var all sync.WaitGroup
-	for i, p := range c {
-		all.Go(func() { errs[i] = p.AwaitWrites(ctx, steadyWrites) })
-	}
-	all.Wait()
+	errs := parallel.Map(c, func(p *probe.Probe) error { return p.AwaitWrites(ctx, steadyWrites) })
 	return phase.Join(errs...)
 }
 

@@ -7,9 +7,11 @@ import (
 	"maps"
 	"slices"
 	"strings"
-	"sync"
 	"time"
 
+	"github.com/ha-install/ha-install/inventory"
+	"github.com/ha-install/ha-install/provision/internal/parallel"
+	"github.com/ha-install/ha-install/provision/kube"
 	"github.com/ha-install/ha-install/provision/phase"
 	"github.com/ha-install/ha-install/provision/session"
 )
@@ -87,18 +89,9 @@ func WithBalancerFaults(ctx context.Context, s *session.Session, err error) erro
 // servingMasters returns the masters whose API server is ready, bypassing the balancer.
 func servingMasters(ctx context.Context, s *session.Session) ([]string, error) {
 	masters := s.Connected(s.Cluster.ControlPlanes())
-	failed := make([]error, len(masters))
-	var wg sync.WaitGroup
-	for i, ih := range masters {
-		wg.Go(func() {
-			client, err := s.API(ctx, ih)
-			if err == nil {
-				err = client.Readyz(ctx)
-			}
-			failed[i] = err
-		})
-	}
-	wg.Wait()
+	failed := parallel.Map(masters, func(ih inventory.Host) error {
+		return s.WithAPIOf(ih, func(ctx context.Context, client *kube.Client) error { return client.Readyz(ctx) })(ctx)
+	})
 	var serving []string
 	for i, ih := range masters {
 		if failed[i] == nil {

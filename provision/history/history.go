@@ -7,7 +7,6 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"io/fs"
 	"maps"
 	"regexp"
 	"slices"
@@ -17,6 +16,7 @@ import (
 
 	"github.com/ha-install/ha-install/inventory"
 	"github.com/ha-install/ha-install/provision/host"
+	"github.com/ha-install/ha-install/provision/internal/hostio"
 	"github.com/ha-install/ha-install/provision/phase"
 	"github.com/ha-install/ha-install/provision/session"
 	"github.com/ha-install/ha-install/provision/units"
@@ -103,11 +103,8 @@ func Show(ctx context.Context, s *session.Session, id string) (Operation, error)
 	}
 	journals := newMergedJournals()
 	err := queryMasters(ctx, s, func(ctx context.Context, ih inventory.Host, h host.Host) error {
-		text, err := h.ReadFile(ctx, host.JournalDir+"/"+id+".jsonl")
-		if errors.Is(err, fs.ErrNotExist) {
-			return nil
-		}
-		if err != nil {
+		text, err := hostio.ReadOptional(ctx, h, host.JournalDir+"/"+id+".jsonl")
+		if text == nil {
 			return err
 		}
 		journals.addJournal(ih.Name, id)

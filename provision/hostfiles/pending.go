@@ -2,12 +2,11 @@ package hostfiles
 
 import (
 	"context"
-	"errors"
-	"io/fs"
 	"path"
 	"strings"
 
 	"github.com/ha-install/ha-install/provision/host"
+	"github.com/ha-install/ha-install/provision/internal/hostio"
 	"github.com/ha-install/ha-install/provision/layout"
 	"github.com/ha-install/ha-install/provision/system"
 )
@@ -23,10 +22,7 @@ func Pending(ctx context.Context, h host.Reader, phaseName string, files []host.
 	if err != nil {
 		return nil, err
 	}
-	pending, err := h.ReadFile(ctx, PendingFile(phaseName))
-	if errors.Is(err, fs.ErrNotExist) {
-		return differ, nil
-	}
+	pending, err := hostio.ReadOptional(ctx, h, PendingFile(phaseName))
 	return append(differ, strings.Fields(string(pending))...), err
 }
 

@@ -4,11 +4,11 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"path/filepath"
 	"runtime"
 	"slices"
 	"strings"
-	"sync"
 
 	"github.com/ha-install/ha-install/inventory"
 	"github.com/ha-install/ha-install/provision/bundle"
@@ -124,18 +124,12 @@ const installYourself = "install the software yourself, and set spec.software.so
 
 // needingPackages returns the hosts that lack packages and cannot get them, and their distributions.
 func needingPackages(ctx context.Context, s *session.Session) (needed []*distribution.Distribution, offline []inventory.Host, err error) {
-	var mu sync.Mutex
-	found := map[*distribution.Distribution]bool{}
-	err = s.EachOrLeaveOut(ctx, s.Cluster.Spec.Hosts, func(ctx context.Context, ih inventory.Host, h host.Host) error {
-		d, err := packagesToFetch(ctx, s, ih, h)
-		if d != nil {
-			mu.Lock()
-			defer mu.Unlock()
-			found[d], offline = true, append(offline, ih)
-		}
-		return err
+	of, err := session.GatherOrLeaveOut(ctx, s, s.Cluster.Spec.Hosts, func(ctx context.Context, ih inventory.Host, h host.Host) (*distribution.Distribution, error) {
+		return packagesToFetch(ctx, s, ih, h)
 	})
-	return slices.DeleteFunc(distribution.All(), func(d *distribution.Distribution) bool { return !found[d] }), offline, err
+	found := slices.Collect(maps.Values(of))
+	offline = slices.DeleteFunc(slices.Clone(s.Cluster.Spec.Hosts), func(ih inventory.Host) bool { return of[ih.Name] == nil })
+	return slices.DeleteFunc(distribution.All(), func(d *distribution.Distribution) bool { return !slices.Contains(found, d) }), offline, err
 }
 
 // packagesToFetch returns a host's distribution if this machine must fetch its packages, else nil.

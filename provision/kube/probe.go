@@ -9,12 +9,12 @@ import (
 	"strings"
 	"time"
 
-	"golang.org/x/sync/errgroup"
 	appsv1 "k8s.io/api/apps/v1"
 	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/util/intstr"
 
+	"github.com/ha-install/ha-install/provision/internal/parallel"
 	"github.com/ha-install/ha-install/provision/internal/podstate"
 )
 
@@ -77,14 +77,8 @@ func (c *Client) ProbeDataPath(ctx context.Context, d DataPath) (err error) {
 	if err != nil {
 		return err
 	}
-	var starts errgroup.Group
-	starts.SetLimit(50)
-	for _, p := range pods {
-		starts.Go(func() error {
-			return c.startClientPod(ctx, namespace, d.Image, p, pods, targets, urls)
-		})
-	}
-	if err := starts.Wait(); err != nil {
+	err = parallel.Each(50, pods, func(p corev1.Pod) error { return c.startClientPod(ctx, namespace, d.Image, p, pods, targets, urls) })
+	if err != nil {
 		return err
 	}
 	return d.Wait(ctx, "pods to reach each other by address and by name", func(ctx context.Context) error {

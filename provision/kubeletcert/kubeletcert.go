@@ -9,9 +9,7 @@ package kubeletcert
 import (
 	"context"
 	"crypto/x509"
-	"errors"
 	"fmt"
-	"io/fs"
 	"slices"
 	"strings"
 	"time"
@@ -21,6 +19,7 @@ import (
 	"github.com/ha-install/ha-install/inventory"
 	"github.com/ha-install/ha-install/provision/certs"
 	"github.com/ha-install/ha-install/provision/host"
+	"github.com/ha-install/ha-install/provision/internal/hostio"
 	"github.com/ha-install/ha-install/provision/node"
 	"github.com/ha-install/ha-install/provision/phase"
 )
@@ -85,11 +84,8 @@ func sign(k *node.Kit, ih inventory.Host, rule Rule) phase.Phase {
 
 // read returns nil if the kubelet has no such file, because it is configured with another.
 func read(ctx context.Context, h host.Reader) (*x509.Certificate, error) {
-	data, err := h.ReadFile(ctx, certs.KubeletServer)
-	if errors.Is(err, fs.ErrNotExist) {
-		return nil, nil
-	}
-	if err != nil {
+	data, err := hostio.ReadOptional(ctx, h, certs.KubeletServer)
+	if data == nil {
 		return nil, err
 	}
 	chain, err := certutil.ParseCertsPEM(data)

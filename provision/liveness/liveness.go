@@ -15,6 +15,7 @@ import (
 
 	"github.com/ha-install/ha-install/inventory"
 	"github.com/ha-install/ha-install/provision/host"
+	"github.com/ha-install/ha-install/provision/internal/parallel"
 	"github.com/ha-install/ha-install/provision/kube"
 	"github.com/ha-install/ha-install/provision/layout"
 	"github.com/ha-install/ha-install/provision/phase"
@@ -64,13 +65,7 @@ func RequireDead(ctx context.Context, s *session.Session, away []inventory.Host)
 
 // SignsOfLifeOfEach probes the hosts at once, because each dead one takes the whole timeout.
 func SignsOfLifeOfEach(ctx context.Context, s *session.Session, lost []inventory.Host) [][]string {
-	seen := make([][]string, len(lost))
-	var all sync.WaitGroup
-	for i, ih := range lost {
-		all.Go(func() { seen[i] = SignsOfLife(ctx, s, ih) })
-	}
-	all.Wait()
-	return seen
+	return parallel.Map(lost, func(ih inventory.Host) []string { return SignsOfLife(ctx, s, ih) })
 }
 
 // SignsOfLife probes a host's ports from this machine and from every cluster host. A refused

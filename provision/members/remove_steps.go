@@ -3,7 +3,6 @@ package members
 import (
 	"cmp"
 	"context"
-	"encoding/json"
 	"fmt"
 	"time"
 
@@ -12,7 +11,7 @@ import (
 	"github.com/ha-install/ha-install/provision/controlplane"
 	"github.com/ha-install/ha-install/provision/etcd"
 	"github.com/ha-install/ha-install/provision/gate"
-	"github.com/ha-install/ha-install/provision/host"
+	"github.com/ha-install/ha-install/provision/internal/hostio"
 	"github.com/ha-install/ha-install/provision/internal/rehearse"
 	"github.com/ha-install/ha-install/provision/kubehost"
 	"github.com/ha-install/ha-install/provision/layout"
@@ -217,11 +216,8 @@ func (r *removal) markRemoved() phase.Phase {
 			if err := system.RunAll(ctx, h, []string{"rm", "-rf", layout.StateDir + "/kubeadm", layout.StateDir + "/manifests", layout.StateDir + "/owed", layout.RestoreFile, layout.RestoreDir}); err != nil {
 				return err
 			}
-			note, err := json.Marshal(state.Marker{Removed: fmt.Sprintf("from cluster %s, %s by %s", r.current.Cluster.Metadata.Name, time.Now().UTC().Format(time.RFC3339), r.current.Operation.Operator)})
-			if err != nil {
-				return err
-			}
-			if _, err = h.Upload(ctx, host.File{Path: layout.MarkerFile, Mode: 0o644, Content: note}); err != nil {
+			note := state.Marker{Removed: fmt.Sprintf("from cluster %s, %s by %s", r.current.Cluster.Metadata.Name, time.Now().UTC().Format(time.RFC3339), r.current.Operation.Operator)}
+			if err := hostio.WriteJSON(ctx, h, layout.MarkerFile, 0o644, note); err != nil {
 				return err
 			}
 			phase.Tell(ctx, stillListedWarning(r.Host))

@@ -18,6 +18,7 @@ import (
 	"github.com/ha-install/ha-install/provision/failure"
 	"github.com/ha-install/ha-install/provision/host"
 	"github.com/ha-install/ha-install/provision/hostpkg"
+	"github.com/ha-install/ha-install/provision/internal/hostio"
 	"github.com/ha-install/ha-install/provision/kubehost"
 	"github.com/ha-install/ha-install/provision/layout"
 	"github.com/ha-install/ha-install/provision/pki"
@@ -168,10 +169,7 @@ func (k *Kit) carryNewKey(ctx context.Context) error {
 		return nil
 	}
 	file := templates.CarriedBy(k.Cluster).Encryption
-	with, err := k.Where(ctx, k.Cluster.ControlPlanes(), func(ctx context.Context, _ inventory.Host, h host.Host) (bool, error) {
-		there, err := h.Stat(ctx, file)
-		return len(there) > 0, err
-	})
+	with, err := k.Where(ctx, k.Cluster.ControlPlanes(), hostio.Has(file))
 	if err == nil && len(with) == 0 {
 		k.Secrets.Carried = []templates.File{{Path: file, Mode: 0o600, Content: k.Secrets.Encryption, Secret: true}}
 	}

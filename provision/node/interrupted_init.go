@@ -3,12 +3,11 @@ package node
 import (
 	"bytes"
 	"context"
-	"errors"
-	"io/fs"
 	"slices"
 	"strings"
 
 	"github.com/ha-install/ha-install/provision/failure"
+	"github.com/ha-install/ha-install/provision/internal/hostio"
 	"github.com/ha-install/ha-install/provision/kubehost"
 	"github.com/ha-install/ha-install/templates/kubeadm"
 )
@@ -22,11 +21,8 @@ func checkInitSettingsUnchanged(ctx context.Context, k *Kit) error {
 	if k.Established || !k.InitStarted || k.StartsFromBackup() {
 		return nil
 	}
-	previous, err := k.On(k.First.Name).ReadFile(ctx, kubehost.InitConfig)
-	if errors.Is(err, fs.ErrNotExist) {
-		return nil
-	}
-	if err != nil {
+	previous, err := hostio.ReadOptional(ctx, k.On(k.First.Name), kubehost.InitConfig)
+	if previous == nil {
 		return err
 	}
 	wanted, err := k.Documents(k.First, kubeadm.Init{})

@@ -2,19 +2,17 @@ package node
 
 import (
 	"context"
-	"errors"
-	"io/fs"
 	"maps"
 	"net/url"
 	"path"
 	"slices"
-	"sync"
 
 	"k8s.io/client-go/tools/clientcmd"
 
 	"github.com/ha-install/ha-install/inventory"
 	"github.com/ha-install/ha-install/provision/host"
 	"github.com/ha-install/ha-install/provision/hostfacts"
+	"github.com/ha-install/ha-install/provision/internal/hostio"
 	"github.com/ha-install/ha-install/provision/kubehost"
 	"github.com/ha-install/ha-install/provision/layout"
 	"github.com/ha-install/ha-install/provision/pki"
@@ -72,63 +70,52 @@ func findLeftBehind(ctx context.Context, s *session.Session, facts map[string]Ho
 	if err != nil {
 		return err
 	}
-	var mu sync.Mutex
-	return s.EachOrLeaveOut(ctx, suspects, func(ctx context.Context, ih inventory.Host, h host.Host) error {
+	behind, err := session.GatherOrLeaveOut(ctx, s, suspects, func(ctx context.Context, ih inventory.Host, h host.Host) (bool, error) {
 		ca, server, err := readWorkerTrust(ctx, h)
 		if err != nil || server != s.Endpoint() { // whatever its marker says, it may have joined another cluster by hand
-			return err
+			return false, err
 		}
-		owed, err := h.Stat(ctx, layout.RestartOwedFile)
-		mu.Lock()
-		defer mu.Unlock()
-		f := facts[ih.Name]
 		if slices.Contains(cas.current, ca) {
-			f.leftBehind = len(owed) > 0 // its return was interrupted
-		} else {
-			f.leftBehind = slices.Contains(former, f.Marker.CASHA256) || slices.Contains(cas.kept, ca)
+			return hostio.Exists(ctx, h, layout.RestartOwedFile) // its return was interrupted
 		}
-		facts[ih.Name] = f
-		return err
+		return slices.Contains(former, facts[ih.Name].Marker.CASHA256) || slices.Contains(cas.kept, ca), nil
 	})
+	for name, f := range facts {
+		f.leftBehind = behind[name]
+		facts[name] = f
+	}
+	return err
 }
 
 // clusterCAs are fingerprints of ca.crt on the masters: in use, and kept from before rotations.
 type clusterCAs struct{ current, kept []string }
 
 func readClusterCAs(ctx context.Context, s *session.Session, masters []inventory.Host, former []string) (cas clusterCAs, _ error) {
-	var mu sync.Mutex
-	read := func(ctx context.Context, h host.Host, file string, into *[]string) error {
-		ca, err := h.ReadFile(ctx, file)
-		if errors.Is(err, fs.ErrNotExist) { // a master that joined later has kept nothing
-			return nil
-		}
-		mu.Lock()
-		defer mu.Unlock()
-		*into = append(*into, hostfacts.Fingerprint(ca))
-		return err
+	paths := []string{ClusterCAFile}
+	for _, set := range former {
+		paths = append(paths, path.Join(KeptBeforeRotation(set), "pki", pki.CACert))
 	}
-	err := s.Each(ctx, masters, func(ctx context.Context, _ inventory.Host, h host.Host) error {
-		err := read(ctx, h, ClusterCAFile, &cas.current)
-		for _, set := range former {
-			err = errors.Join(err, read(ctx, h, path.Join(KeptBeforeRotation(set), "pki", pki.CACert), &cas.kept))
-		}
-		return err
+	all, err := session.Gather(ctx, s, masters, func(ctx context.Context, _ inventory.Host, h host.Host) (map[string][]byte, error) {
+		return hostio.ReadAll(ctx, h, paths...) // a master that joined later has kept nothing
 	})
+	for _, files := range all {
+		for file, ca := range files {
+			if file == ClusterCAFile {
+				cas.current = append(cas.current, hostfacts.Fingerprint(ca))
+			} else {
+				cas.kept = append(cas.kept, hostfacts.Fingerprint(ca))
+			}
+		}
+	}
 	return cas, err
 }
 
 // readWorkerTrust returns the fingerprint of a worker's CA, and the "host:port" that its kubelet
 // talks to. server is "" if the worker has not joined a cluster.
 func readWorkerTrust(ctx context.Context, h host.Reader) (ca, server string, _ error) {
-	certificate, err := h.ReadFile(ctx, ClusterCAFile)
-	var kubeconfig []byte
-	if err == nil {
-		kubeconfig, err = h.ReadFile(ctx, kubehost.KubeletConf)
-	}
-	if errors.Is(err, fs.ErrNotExist) {
-		return "", "", nil
-	}
-	if err != nil {
+	files, err := hostio.ReadAll(ctx, h, ClusterCAFile, kubehost.KubeletConf)
+	certificate, kubeconfig := files[ClusterCAFile], files[kubehost.KubeletConf]
+	if certificate == nil || kubeconfig == nil {
 		return "", "", err
 	}
 	if config, invalid := clientcmd.Load(kubeconfig); invalid == nil && len(config.Clusters) == 1 {

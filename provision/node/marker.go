@@ -10,6 +10,7 @@ import (
 
 	"github.com/ha-install/ha-install/inventory"
 	"github.com/ha-install/ha-install/provision/host"
+	"github.com/ha-install/ha-install/provision/internal/hostio"
 	"github.com/ha-install/ha-install/provision/layout"
 	"github.com/ha-install/ha-install/provision/phase"
 	"github.com/ha-install/ha-install/provision/state"
@@ -74,12 +75,7 @@ func updateMarker(k *Kit, name string, ih inventory.Host, known func() state.Mar
 			if removed != "" {
 				phase.Tell(ctx, ih.Name+" was removed by ha-install remove ("+removed+"); it is in the inventory, so it joins again")
 			}
-			content, err := json.Marshal(m)
-			if err != nil {
-				return err
-			}
-			_, err = h.Upload(ctx, host.File{Path: layout.MarkerFile, Mode: 0o644, Content: content})
-			return err
+			return hostio.WriteJSON(ctx, h, layout.MarkerFile, 0o644, m)
 		},
 		Explain: func(ctx context.Context) ([]phase.Change, error) {
 			h, m, _, err := wanted(ctx)

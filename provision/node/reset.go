@@ -8,6 +8,7 @@ import (
 	"github.com/ha-install/ha-install/inventory"
 	"github.com/ha-install/ha-install/provision/host"
 	"github.com/ha-install/ha-install/provision/hostfiles"
+	"github.com/ha-install/ha-install/provision/internal/hostio"
 	"github.com/ha-install/ha-install/provision/layout"
 	"github.com/ha-install/ha-install/provision/phase"
 	"github.com/ha-install/ha-install/provision/system"
@@ -70,8 +71,7 @@ func Unmark(k *Kit, ih inventory.Host) phase.Phase {
 // HasBackupSchedule reports whether a host has any file of the backup schedule. The
 // configuration file is removed last.
 func HasBackupSchedule(ctx context.Context, h host.Reader) (bool, error) {
-	seen, err := h.Stat(ctx, append(scheduleUnitFiles(), templates.BackupConfigPath)...)
-	return len(seen) > 0, err
+	return hostio.Exists(ctx, h, append(scheduleUnitFiles(), templates.BackupConfigPath)...)
 }
 
 func scheduleUnitFiles() []string {

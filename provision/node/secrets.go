@@ -154,13 +154,11 @@ func findSecrets(ctx context.Context, k *Kit) (*Secrets, error) {
 	return found, checkGivenCA(ctx, k, found)
 }
 
-// secretsByMaster reads all masters at once. One without a complete set of this cluster has no entry.
+// secretsByMaster reads all masters at once. One without a complete set of this cluster has nil.
 func secretsByMaster(ctx context.Context, k *Kit) (map[string]*Secrets, error) {
-	var mu sync.Mutex
-	held := map[string]*Secrets{}
-	err := k.Each(ctx, k.Cluster.ControlPlanes(), func(ctx context.Context, ih inventory.Host, h host.Host) error {
+	return session.Gather(ctx, k.Session, k.Cluster.ControlPlanes(), func(ctx context.Context, ih inventory.Host, h host.Host) (*Secrets, error) {
 		if k.Cluster.IsAdopted() && k.Established && !k.Facts[ih.Name].Etcd {
-			return nil // an interrupted push may have left a part of the files
+			return nil, nil // an interrupted push may have left a part of the files
 		}
 		if k.Facts[ih.Name].Marker.Cluster == k.Cluster.Metadata.Name {
 			look.Take(ctx, h, func(q *look.Questions) {
@@ -172,14 +170,10 @@ func secretsByMaster(ctx context.Context, k *Kit) (map[string]*Secrets, error) {
 		}
 		s, err := readWithRetiredKeys(ctx, withNewCAs(h, k.Admission().Rotation), k.Cluster)
 		if errors.Is(err, fs.ErrNotExist) || errors.Is(err, state.ErrNotOurs) {
-			return nil
+			return nil, nil
 		}
-		mu.Lock()
-		defer mu.Unlock()
-		held[ih.Name] = s
-		return err
+		return s, err
 	})
-	return held, err
 }
 
 // RequireSameSecrets refuses to choose between different secrets. Overwriting either would make

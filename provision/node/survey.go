@@ -5,9 +5,9 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"maps"
 	"slices"
 	"strings"
-	"sync"
 
 	"github.com/ha-install/ha-install/inventory"
 	"github.com/ha-install/ha-install/provision/failure"
@@ -55,9 +55,7 @@ func (k *Kit) survey(ctx context.Context, preview bool) (err error) {
 }
 
 func gatherHostFacts(ctx context.Context, s *session.Session) (map[string]HostFacts, error) {
-	var mu sync.Mutex
-	facts := map[string]HostFacts{}
-	err := s.EachOrLeaveOut(ctx, s.Cluster.Spec.Hosts, func(ctx context.Context, ih inventory.Host, h host.Host) error {
+	facts, err := session.GatherOrLeaveOut(ctx, s, s.Cluster.Spec.Hosts, func(ctx context.Context, ih inventory.Host, h host.Host) (HostFacts, error) {
 		f, err := ReadHostFacts(ctx, h)
 		if f.foreignVRRP && !s.Cluster.Balances(ih) { // for example an ingress's keepalived: leave it alone
 			f.Balances = false
@@ -65,21 +63,16 @@ func gatherHostFacts(ctx context.Context, s *session.Session) (map[string]HostFa
 		if err == nil && f.Balances && !s.Cluster.Balances(ih) && s.Cluster.Spec.LoadBalancer.VIP != "" {
 			f.HoldsVIP, err = HoldsVIP(ctx, s.Cluster, h)
 		}
-		mu.Lock()
-		defer mu.Unlock()
-		facts[ih.Name] = f
-		return err
+		return f, err
 	})
 	if all := KeepalivedHosts(s.Cluster, facts); err == nil && len(WithStaleRouterID(s.Cluster, facts, all)) > 0 {
-		err = s.Each(ctx, all, func(ctx context.Context, ih inventory.Host, h host.Host) error {
-			held, err := HoldsVIP(ctx, s.Cluster, h)
-			mu.Lock()
-			defer mu.Unlock()
-			f := facts[ih.Name]
-			f.HoldsVIP = held
-			facts[ih.Name] = f
-			return err
+		asked, err := session.Gather(ctx, s, all, func(ctx context.Context, ih inventory.Host, h host.Host) (f HostFacts, err error) {
+			f = facts[ih.Name]
+			f.HoldsVIP, err = HoldsVIP(ctx, s.Cluster, h)
+			return f, err
 		})
+		maps.Copy(facts, asked)
+		return facts, err
 	}
 	return facts, err
 }

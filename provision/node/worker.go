@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"sync/atomic"
 	"time"
 
 	"github.com/ha-install/ha-install/inventory"
@@ -12,6 +11,7 @@ import (
 	"github.com/ha-install/ha-install/provision/host"
 	"github.com/ha-install/ha-install/provision/hostfiles"
 	"github.com/ha-install/ha-install/provision/internal/fetch"
+	"github.com/ha-install/ha-install/provision/internal/hostio"
 	"github.com/ha-install/ha-install/provision/kube"
 	"github.com/ha-install/ha-install/provision/kubehost"
 	"github.com/ha-install/ha-install/provision/phase"
@@ -122,15 +122,8 @@ func DeleteLeftoverTokens(s *session.Session) phase.Phase {
 			if n, err := client.CountTokens(ctx, kubeadm.InitTokenDescription); err != nil || n > 0 {
 				return false, err
 			}
-			var left atomic.Bool
-			err := s.Each(ctx, s.Cluster.Workers(), func(ctx context.Context, _ inventory.Host, h host.Host) error {
-				seen, err := h.Stat(ctx, kubehost.DiscoveryFile)
-				if len(seen) > 0 {
-					left.Store(true)
-				}
-				return err
-			})
-			return !left.Load(), err
+			left, err := s.Where(ctx, s.Cluster.Workers(), hostio.Has(kubehost.DiscoveryFile))
+			return len(left) == 0, err
 		}),
 		Do: s.WithAPI(func(ctx context.Context, client *kube.Client) error {
 			if err := client.DeleteTokens(ctx, kubeadm.InitTokenDescription); err != nil {

@@ -13,6 +13,7 @@ import (
 	"github.com/ha-install/ha-install/inventory"
 	"github.com/ha-install/ha-install/provision/host"
 	"github.com/ha-install/ha-install/provision/hostfacts"
+	"github.com/ha-install/ha-install/provision/internal/parallel"
 	"github.com/ha-install/ha-install/provision/phase"
 	"github.com/ha-install/ha-install/provision/units"
 	"github.com/ha-install/ha-install/templates/timing"
@@ -120,21 +121,15 @@ func probeDisks(ctx context.Context, all []checkedHost, opt *Options) []Finding 
 	if opt.DiskProbe == nil {
 		return nil
 	}
-	found := make([][]Finding, len(all))
-	var g errgroup.Group
-	for i, s := range all {
+	found := parallel.Map(all, func(s checkedHost) []Finding {
 		member := slices.Contains(s.facts.Files, etcdDir(s.cluster)+"/member")
 		if !s.is(inventory.RoleControlPlane) || member || s.foreign() || len(s.facts.ReadOnly) > 0 {
-			continue
-		}
-		g.Go(func() error {
-			ctx, cancel := timing.WithTimeout(ctx, probeTimeout, timing.SurveyTrips)
-			defer cancel()
-			found[i] = findingsFor(s.host.Name, CheckFsync, measureFsync(ctx, opt.DiskProbe, s.cluster, s.host.Name))
 			return nil
-		})
-	}
-	_ = g.Wait() // found has the errors
+		}
+		ctx, cancel := timing.WithTimeout(ctx, probeTimeout, timing.SurveyTrips)
+		defer cancel()
+		return findingsFor(s.host.Name, CheckFsync, measureFsync(ctx, opt.DiskProbe, s.cluster, s.host.Name))
+	})
 	return slices.Concat(found...)
 }
 

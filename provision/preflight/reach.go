@@ -15,10 +15,10 @@ import (
 	"time"
 
 	"golang.org/x/crypto/ssh"
-	"golang.org/x/sync/errgroup"
 
 	"github.com/ha-install/ha-install/inventory"
 	"github.com/ha-install/ha-install/provision/host"
+	"github.com/ha-install/ha-install/provision/internal/parallel"
 	"github.com/ha-install/ha-install/templates/timing"
 )
 
@@ -105,27 +105,21 @@ func endpointDials(c *inventory.Cluster, connectedTo func(string) bool) []dial {
 
 // dialAll tries the connections, all hosts at once.
 func dialAll(ctx context.Context, hosts map[string]host.Reader, dials []dial, timeout time.Duration) []dial {
-	done := slices.Clone(dials)
 	slots := map[string]chan struct{}{}
 	for _, d := range dials {
 		if slots[d.from] == nil {
 			slots[d.from] = make(chan struct{}, dialsPerHost)
 		}
 	}
-	var g errgroup.Group
-	for i, d := range done {
-		g.Go(func() error {
-			slots[d.from] <- struct{}{}
-			defer func() { <-slots[d.from] }()
-			done[i].answer, done[i].err = try(ctx, hosts[d.from], d.address, timeout)
-			if done[i].answer == silent && d.to != "" { // a lossy link gets a second chance, and so do many hosts that share their processors
-				done[i].answer, done[i].err = try(ctx, hosts[d.from], d.address, timing.ForHosts(timeout, len(hosts)))
-			}
-			return nil
-		})
-	}
-	_ = g.Wait() // every dial keeps its own error
-	return done
+	return parallel.Map(dials, func(d dial) dial {
+		slots[d.from] <- struct{}{}
+		defer func() { <-slots[d.from] }()
+		d.answer, d.err = try(ctx, hosts[d.from], d.address, timeout)
+		if d.answer == silent && d.to != "" { // a lossy link gets a second chance, and so do many hosts that share their processors
+			d.answer, d.err = try(ctx, hosts[d.from], d.address, timing.ForHosts(timeout, len(hosts)))
+		}
+		return d
+	})
 }
 
 // handshakeTries is the number of handshakes per host. One stale backend among many
@@ -135,17 +129,12 @@ const handshakeTries = 8
 // addServedCerts adds to the dials any certificate that an external balancer serves
 // before the cluster has an API server.
 func addServedCerts(ctx context.Context, c *inventory.Cluster, hosts map[string]host.Reader, dials []dial) []dial {
-	var g errgroup.Group
-	for i, d := range dials {
+	return parallel.Map(dials, func(d dial) dial {
 		if d.answer == connected {
-			g.Go(func() error {
-				dials[i].presented = servedCert(ctx, hosts[d.from], d.address, c.Spec.Endpoint.Host)
-				return nil
-			})
+			d.presented = servedCert(ctx, hosts[d.from], d.address, c.Spec.Endpoint.Host)
 		}
-	}
-	_ = g.Wait() // finding no certificate is the expected result
-	return dials
+		return d
+	})
 }
 
 // servedCert returns the first certificate that the address serves, or nil. It trusts

@@ -5,38 +5,34 @@ import (
 	"fmt"
 	"regexp"
 	"slices"
-	"sync"
 	"time"
 
 	"github.com/ha-install/ha-install/inventory"
 	"github.com/ha-install/ha-install/provision/host"
 	"github.com/ha-install/ha-install/provision/hostfacts"
+	"github.com/ha-install/ha-install/provision/internal/parallel"
 	"github.com/ha-install/ha-install/templates/timing"
 )
 
 // checkSourceAddresses asks the masters from which address they reach each other. etcd rejects a peer that
 // does not come from the one in its certificate. Its own remedy, SetMemberLocalAddr, cannot parse IPv6.
 func checkSourceAddresses(ctx context.Context, all []checkedHost, hosts map[string]host.Reader) []Finding {
-	found := make([][]Finding, len(all))
-	var asking sync.WaitGroup
-	for i, s := range all {
+	found := parallel.Map(all, func(s checkedHost) (own []Finding) {
 		if !s.is(inventory.RoleControlPlane) || !s.hasRivalAddress() {
-			continue
+			return nil
 		}
-		asking.Go(func() {
-			ctx, cancel := timing.WithTimeout(ctx, sourceTimeout, timing.SurveyTrips)
-			defer cancel()
-			for _, peer := range inventory.WithoutHost(s.cluster, s.host.Name).ControlPlanes() {
-				route, err := hosts[s.host.Name].Query(ctx, "ip", "-oneline", "route", "get", internal(peer).String())
-				joins := s.isNew() || slices.ContainsFunc(all, func(o checkedHost) bool { return o.host.Name == peer.Name && o.isNew() })
-				if err != nil {
-					route = nil
-				}
-				found[i] = append(found[i], findingsFor(s.host.Name, CheckInternalAddress, decideSourceAddress(s.host, peer, string(route), joins))...)
+		ctx, cancel := timing.WithTimeout(ctx, sourceTimeout, timing.SurveyTrips)
+		defer cancel()
+		for _, peer := range inventory.WithoutHost(s.cluster, s.host.Name).ControlPlanes() {
+			route, err := hosts[s.host.Name].Query(ctx, "ip", "-oneline", "route", "get", internal(peer).String())
+			joins := s.isNew() || slices.ContainsFunc(all, func(o checkedHost) bool { return o.host.Name == peer.Name && o.isNew() })
+			if err != nil {
+				route = nil
 			}
-		})
-	}
-	asking.Wait()
+			own = append(own, findingsFor(s.host.Name, CheckInternalAddress, decideSourceAddress(s.host, peer, string(route), joins))...)
+		}
+		return own
+	})
 	return slices.Concat(found...)
 }
 

@@ -13,10 +13,9 @@ import (
 	"strings"
 	"time"
 
-	"golang.org/x/sync/errgroup"
-
 	"github.com/ha-install/ha-install/inventory"
 	"github.com/ha-install/ha-install/provision/host"
+	"github.com/ha-install/ha-install/provision/internal/parallel"
 	"github.com/ha-install/ha-install/templates/timing"
 )
 
@@ -58,23 +57,17 @@ func listen(ctx context.Context, c *inventory.Cluster, hosts map[string]host.Rea
 	balancers := slices.DeleteFunc(c.Balancers(), func(h inventory.Host) bool {
 		return hosts[h.Name] == nil || opt.ConnectErrors[h.Name] != nil || !internal(h).IsValid()
 	})
-	all := make([]vrrpCapture, len(balancers))
-	var g errgroup.Group
-	for i, h := range balancers {
-		g.Go(func() error {
-			ctx, cancel := timing.WithTimeout(ctx, listenTimeout, timing.ReadTrips)
-			defer cancel()
-			out, err := hosts[h.Name].Query(ctx, "perl", "-e", vrrpScript, strconv.FormatFloat(listenFor.Seconds(), 'f', -1, 64),
-				internal(h).String(), c.Spec.LoadBalancer.Interface, strconv.Itoa(known))
-			if err == nil {
-				all[i], err = parseVRRPCapture(out)
-			}
-			all[i].host, all[i].err = h.Name, err
-			return nil
-		})
-	}
-	_ = g.Wait() // each has its own error
-	return all
+	return parallel.Map(balancers, func(h inventory.Host) (heard vrrpCapture) {
+		ctx, cancel := timing.WithTimeout(ctx, listenTimeout, timing.ReadTrips)
+		defer cancel()
+		out, err := hosts[h.Name].Query(ctx, "perl", "-e", vrrpScript, strconv.FormatFloat(listenFor.Seconds(), 'f', -1, 64),
+			internal(h).String(), c.Spec.LoadBalancer.Interface, strconv.Itoa(known))
+		if err == nil {
+			heard, err = parseVRRPCapture(out)
+		}
+		heard.host, heard.err = h.Name, err
+		return heard
+	})
 }
 
 // parseVRRPCapture reads the answer of vrrp.pl.

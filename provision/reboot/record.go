@@ -10,9 +10,9 @@ import (
 	"github.com/ha-install/ha-install/provision/balancer"
 	"github.com/ha-install/ha-install/provision/host"
 	"github.com/ha-install/ha-install/provision/internal/gatekeeper"
+	"github.com/ha-install/ha-install/provision/internal/rejoin"
 	"github.com/ha-install/ha-install/provision/phase"
 	"github.com/ha-install/ha-install/provision/session"
-	"github.com/ha-install/ha-install/provision/system"
 )
 
 // RecordFile is on every master while a run is unfinished. Without it, the next run could not
@@ -109,14 +109,7 @@ func (r *rollingReboot) readRecord() (stored record, err error) {
 }
 
 func (r *rollingReboot) writeRecord(ctx context.Context) error {
-	data, err := json.Marshal(r.record)
-	if err != nil {
-		return err
-	}
-	return r.Each(ctx, r.Cluster.ControlPlanes(), func(ctx context.Context, _ inventory.Host, h host.Host) error {
-		_, err := h.Upload(ctx, host.File{Path: RecordFile, Mode: 0o600, Content: data})
-		return err
-	})
+	return rejoin.Record(ctx, r.Session, RecordFile, r.record)
 }
 
 func (r *rollingReboot) startRecord() phase.Phase {
@@ -145,12 +138,8 @@ func (r *rollingReboot) recordFinished(ih inventory.Host) phase.Phase {
 
 func (r *rollingReboot) removeRecord() phase.Phase {
 	return phase.Phase{
-		Name: "tidy",
-		Do: func(ctx context.Context) error {
-			return r.Each(ctx, r.Cluster.ControlPlanes(), func(ctx context.Context, _ inventory.Host, h host.Host) error {
-				return system.RunAll(ctx, h, []string{"rm", "-f", RecordFile})
-			})
-		},
+		Name:    "tidy",
+		Do:      rejoin.Forget(r.Session, RecordFile),
 		Explain: explain(phase.ChangeClean, RecordFile, "is removed"),
 	}
 }

@@ -2,7 +2,6 @@ package reboot
 
 import (
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"maps"
@@ -19,6 +18,8 @@ import (
 	"github.com/ha-install/ha-install/provision/host"
 	"github.com/ha-install/ha-install/provision/internal/applied"
 	"github.com/ha-install/ha-install/provision/internal/gatekeeper"
+	"github.com/ha-install/ha-install/provision/internal/hostio"
+	"github.com/ha-install/ha-install/provision/internal/rejoin"
 	"github.com/ha-install/ha-install/provision/internal/unlisted"
 	"github.com/ha-install/ha-install/provision/kube"
 	"github.com/ha-install/ha-install/provision/kubehost"
@@ -73,8 +74,8 @@ func (c *wholeCluster) requireHosts() error {
 // disables no unit, so power alone brings the control plane back.
 func Shutdown(o ShutdownOptions) session.Workflow {
 	return session.Workflow{Verb: "shutdown", Open: func(ctx context.Context, s *session.Session) (session.Job, error) {
-		begun, _ := s.Where(ctx, s.Connected(s.Cluster.ControlPlanes()), hasFile(gatekeeper.ShutdownFile)) // the survey reports errors
-		if len(begun) > 0 {                                                                                // the hosts that are off have had their turn
+		begun, _ := s.Where(ctx, s.Connected(s.Cluster.ControlPlanes()), hostio.Has(gatekeeper.ShutdownFile)) // the survey reports errors
+		if len(begun) > 0 {                                                                                   // the hosts that are off have had their turn
 			o.Without = inventory.HostNames(s.Cluster.Spec.Hosts)
 		}
 		c := openCluster(s, o)
@@ -85,13 +86,6 @@ func Shutdown(o ShutdownOptions) session.Workflow {
 		}
 		return session.Job{Begin: begin, KeepsMasters: func() bool { return true }, Stages: func() []phase.Stage { return stages }}, c.requireHosts()
 	}}
-}
-
-func hasFile(path string) func(context.Context, inventory.Host, host.Host) (bool, error) {
-	return func(ctx context.Context, _ inventory.Host, h host.Host) (bool, error) {
-		seen, err := h.Stat(ctx, path)
-		return len(seen) > 0, err
-	}
 }
 
 func (c *wholeCluster) survey(ctx context.Context) error {
@@ -177,14 +171,8 @@ func (c *wholeCluster) recordShutdown() phase.Phase {
 	return phase.Phase{
 		Name: "record",
 		Do: func(ctx context.Context) error {
-			content, err := json.Marshal(applied.Run{At: time.Now().UTC().Truncate(time.Second), By: c.Operation.Operator, Command: c.Operation.Command})
-			if err != nil {
-				return err
-			}
-			return c.Each(ctx, c.Cluster.ControlPlanes(), func(ctx context.Context, _ inventory.Host, h host.Host) error {
-				_, err := h.Upload(ctx, host.File{Path: gatekeeper.ShutdownFile, Mode: 0o600, Content: content})
-				return err
-			})
+			run := applied.Run{At: time.Now().UTC().Truncate(time.Second), By: c.Operation.Operator, Command: c.Operation.Command}
+			return rejoin.Record(ctx, c.Session, gatekeeper.ShutdownFile, run)
 		},
 		Explain: explain(phase.ChangeFile, gatekeeper.ShutdownFile, "notes that the cluster waits for its start"),
 	}

@@ -14,10 +14,11 @@ import (
 	"github.com/ha-install/ha-install/provision/host"
 	"github.com/ha-install/ha-install/provision/internal/gatekeeper"
 	"github.com/ha-install/ha-install/provision/internal/hold"
+	"github.com/ha-install/ha-install/provision/internal/hostio"
+	"github.com/ha-install/ha-install/provision/internal/rejoin"
 	"github.com/ha-install/ha-install/provision/phase"
 	"github.com/ha-install/ha-install/provision/renew"
 	"github.com/ha-install/ha-install/provision/session"
-	"github.com/ha-install/ha-install/provision/system"
 )
 
 // Start follows a Shutdown, once the hosts have power. It lifts the cordons only when every Node works, so
@@ -64,11 +65,7 @@ func (c *wholeCluster) resume() []phase.Stage {
 	forget := phase.Phase{
 		Name: "record", Explain: explain(phase.ChangeClean, gatekeeper.ShutdownFile, "is removed"),
 		Done: func(context.Context) (bool, error) { return !c.Admission().Has(gatekeeper.Shutdown), nil },
-		Do: func(ctx context.Context) error {
-			return c.Each(ctx, c.Cluster.ControlPlanes(), func(ctx context.Context, _ inventory.Host, h host.Host) error {
-				return system.RunAll(ctx, h, []string{"rm", "-f", gatekeeper.ShutdownFile})
-			})
-		},
+		Do:   rejoin.Forget(c.Session, gatekeeper.ShutdownFile),
 	}
 	return []phase.Stage{
 		phase.InParallel(c.Cluster.ControlPlanes(), func(ih inventory.Host) phase.Phase { return proveNode(c.Session, ih) }),
@@ -109,7 +106,7 @@ func AwaitHosts(ctx context.Context, c *inventory.Cluster, baseDir string, dial 
 
 // hostsUp does not count a host that is about to power off.
 func hostsUp(ctx context.Context, s *session.Session, record *gatekeeper.Maintenance) (names []string) {
-	leaving, _ := session.Gather(ctx, s, s.Cluster.Spec.Hosts, hasFile(ImminentFile)) // the others are asked again
+	leaving, _ := session.Gather(ctx, s, s.Cluster.Spec.Hosts, hostio.Has(ImminentFile)) // the others are asked again
 	for _, ih := range s.Cluster.Spec.Hosts {
 		if leaves, answers := leaving[ih.Name]; answers && !leaves || errors.As(s.Down()[ih.Name], new(*host.HostKeyError)) {
 			names = append(names, ih.Name)

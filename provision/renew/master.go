@@ -14,6 +14,7 @@ import (
 	"github.com/ha-install/ha-install/provision/controlplane"
 	"github.com/ha-install/ha-install/provision/etcd"
 	"github.com/ha-install/ha-install/provision/gate"
+	"github.com/ha-install/ha-install/provision/internal/hostio"
 	"github.com/ha-install/ha-install/provision/kube"
 	"github.com/ha-install/ha-install/provision/layout"
 	"github.com/ha-install/ha-install/provision/phase"
@@ -63,8 +64,7 @@ func (r *renewal) backUpFiles(ih inventory.Host) phase.Phase {
 	return phase.Phase{
 		Name: "keep", Host: ih.Name,
 		Done: func(ctx context.Context) (bool, error) {
-			seen, err := h.Stat(ctx, kept)
-			return len(seen) > 0, err
+			return hostio.Exists(ctx, h, kept)
 		},
 		Do: func(ctx context.Context) error {
 			return system.RunAll(ctx, h, []string{"sh", "-c", controlplane.CopyDirScript, "sh", "/etc/kubernetes", kept})

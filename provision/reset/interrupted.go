@@ -2,7 +2,6 @@ package reset
 
 import (
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"strings"
@@ -10,6 +9,7 @@ import (
 
 	"github.com/ha-install/ha-install/inventory"
 	"github.com/ha-install/ha-install/provision/host"
+	"github.com/ha-install/ha-install/provision/internal/hostio"
 	"github.com/ha-install/ha-install/provision/layout"
 	"github.com/ha-install/ha-install/provision/node"
 	"github.com/ha-install/ha-install/provision/phase"
@@ -52,11 +52,7 @@ func (r *clusterReset) resetMaster(ih inventory.Host) phase.Phase {
 func (r *clusterReset) markResetStarted(ctx context.Context, ih inventory.Host) error {
 	m := r.seen[ih.Name].Marker
 	m.TakenDown = r.note()
-	content, err := json.Marshal(m)
-	if err != nil {
-		return err
-	}
-	_, err = r.On(ih.Name).Upload(ctx, host.File{Path: layout.MarkerFile, Mode: 0o644, Content: content})
+	err := hostio.WriteJSON(ctx, r.On(ih.Name), layout.MarkerFile, 0o644, m)
 	var full *host.NoSpaceError
 	if errors.As(err, &full) {
 		return nil // a full disk must not block the reset

@@ -5,13 +5,13 @@ import (
 	"errors"
 	"io/fs"
 	"slices"
-	"sync"
 
 	"github.com/ha-install/ha-install/inventory"
 	"github.com/ha-install/ha-install/provision/host"
 	"github.com/ha-install/ha-install/provision/internal/unlisted"
 	"github.com/ha-install/ha-install/provision/layout"
 	"github.com/ha-install/ha-install/provision/node"
+	"github.com/ha-install/ha-install/provision/session"
 	"github.com/ha-install/ha-install/provision/snapshot"
 	"github.com/ha-install/ha-install/provision/state"
 )
@@ -41,28 +41,19 @@ type resetFacts struct {
 }
 
 // probeHosts reads which cluster each host belongs to, and whether it has an etcd.
-func (r *clusterReset) probeHosts(ctx context.Context) error {
-	var mu sync.Mutex
-	r.seen = map[string]resetFacts{}
-	return r.Each(ctx, r.Cluster.Spec.Hosts, func(ctx context.Context, ih inventory.Host, h host.Host) error {
-		m, err := state.ReadMarker(ctx, h)
-		if errors.Is(err, fs.ErrNotExist) {
-			return nil
-		}
-		if err != nil {
-			return err
+func (r *clusterReset) probeHosts(ctx context.Context) (err error) {
+	r.seen, err = session.Gather(ctx, r.Session, r.Cluster.Spec.Hosts, func(ctx context.Context, _ inventory.Host, h host.Host) (f resetFacts, err error) {
+		if f.Marker, err = state.ReadMarker(ctx, h); errors.Is(err, fs.ErrNotExist) {
+			return f, nil
+		} else if err != nil {
+			return f, err
 		}
 		there, err := h.Stat(ctx, layout.EtcdManifest, layout.EtcdMemberDir)
-		if err != nil {
-			return err
-		}
-		_, manifest := there[layout.EtcdManifest]
-		_, data := there[layout.EtcdMemberDir]
-		mu.Lock()
-		defer mu.Unlock()
-		r.seen[ih.Name] = resetFacts{Marker: m, manifest: manifest, data: data}
-		return nil
+		_, f.manifest = there[layout.EtcdManifest]
+		_, f.data = there[layout.EtcdMemberDir]
+		return f, err
 	})
+	return err
 }
 
 // owned returns the hosts that have this cluster's ownership marker.

@@ -2,7 +2,6 @@ package rotate
 
 import (
 	"context"
-	"encoding/json"
 	"errors"
 	"io/fs"
 	"path"
@@ -12,6 +11,7 @@ import (
 	"github.com/ha-install/ha-install/provision/controlplane"
 	"github.com/ha-install/ha-install/provision/gate"
 	"github.com/ha-install/ha-install/provision/host"
+	"github.com/ha-install/ha-install/provision/internal/hostio"
 	"github.com/ha-install/ha-install/provision/internal/rejoin"
 	"github.com/ha-install/ha-install/provision/kubehost"
 	"github.com/ha-install/ha-install/provision/layout"
@@ -49,8 +49,7 @@ func (r *rotation) keepOldFiles(ih inventory.Host) phase.Phase {
 	return phase.Phase{
 		Name: "keep", Host: ih.Name,
 		Done: func(ctx context.Context) (bool, error) {
-			seen, err := h.Stat(ctx, kept)
-			return len(seen) > 0, err
+			return hostio.Exists(ctx, h, kept)
 		},
 		Do: func(ctx context.Context) error {
 			return system.RunAll(ctx, h, []string{"sh", "-c", controlplane.CopyDirScript, "sh", path.Dir(kubehost.PKIDir), kept})
@@ -70,14 +69,8 @@ func (r *rotation) mark(ih inventory.Host) phase.Phase {
 	h := r.On(ih.Name)
 	return phase.Phase{
 		Name: "enrol", Host: ih.Name,
-		Done: func(context.Context) (bool, error) { return marker == was || was.Cluster == "", nil },
-		Do: func(ctx context.Context) error {
-			content, err := json.Marshal(marker)
-			if err == nil {
-				_, err = h.Upload(ctx, host.File{Path: layout.MarkerFile, Mode: 0o644, Content: content})
-			}
-			return err
-		},
+		Done:    func(context.Context) (bool, error) { return marker == was || was.Cluster == "", nil },
+		Do:      func(ctx context.Context) error { return hostio.WriteJSON(ctx, h, layout.MarkerFile, 0o644, marker) },
 		Explain: phase.Explains(phase.Change{Kind: phase.ChangeFile, Name: layout.MarkerFile, Text: "names the new CA set, and the former one"}),
 	}
 }

@@ -4,9 +4,9 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
-	"sync"
 
 	"github.com/ha-install/ha-install/inventory"
 	"github.com/ha-install/ha-install/provision/controlplane"
@@ -135,30 +135,24 @@ func (r *keyRotation) requireAllMasters(ctx context.Context) error {
 }
 
 func (r *keyRotation) readMasters(ctx context.Context) ([]keyHolder, error) {
-	var mu sync.Mutex
-	var all []keyHolder
-	err := r.Each(ctx, r.Cluster.ControlPlanes(), func(ctx context.Context, ih inventory.Host, h host.Host) (err error) {
-		m := keyHolder{name: ih.Name}
+	all, err := session.Gather(ctx, r.Session, r.Cluster.ControlPlanes(), func(ctx context.Context, ih inventory.Host, h host.Host) (m keyHolder, err error) {
+		m.name = ih.Name
 		if m.pods, err = staticpod.Read(ctx, h, ih); err != nil {
-			return err
+			return m, err
 		}
 		if err := r.requireOwnFiles(m); err != nil {
-			return err
+			return m, err
 		}
 		if m.ring, err = r.Read(ctx, h); errors.Is(err, keyring.ErrForeign) {
-			return r.notOurs(r.flags[0].file + ": " + err.Error())
+			return m, r.notOurs(r.flags[0].file + ": " + err.Error())
 		} else if err != nil {
-			return err
+			return m, err
 		}
 		m.retired, _ = keyring.Retired(ctx, h)                               // without them, a second key counts as a rotation to resume
 		m.unloaded = errors.Is(r.runsWithItsFiles(ih).Run(ctx), errUnloaded) // one that is down loads them when it starts
-		mu.Lock()
-		defer mu.Unlock()
-		all = append(all, m)
-		return nil
+		return m, nil
 	})
-	slices.SortFunc(all, func(a, b keyHolder) int { return strings.Compare(a.name, b.name) })
-	return all, err
+	return slices.SortedFunc(maps.Values(all), func(a, b keyHolder) int { return strings.Compare(a.name, b.name) }), err
 }
 
 func (r *keyRotation) requireOwnFiles(m keyHolder) error {

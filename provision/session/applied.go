@@ -3,14 +3,13 @@ package session
 import (
 	"context"
 	"encoding/json"
-	"errors"
-	"io/fs"
 	"slices"
 	"time"
 
 	"github.com/ha-install/ha-install/inventory"
 	"github.com/ha-install/ha-install/provision/host"
 	"github.com/ha-install/ha-install/provision/internal/applied"
+	"github.com/ha-install/ha-install/provision/internal/hostio"
 	"github.com/ha-install/ha-install/provision/state"
 )
 
@@ -18,10 +17,7 @@ import (
 // answers has one. The error names those that do not answer.
 func (s *Session) LastApplied(ctx context.Context) (latest *applied.Record, _ error) {
 	all, err := Gather(ctx, s, s.Cluster.ControlPlanes(), func(ctx context.Context, _ inventory.Host, h host.Host) (*applied.Record, error) {
-		content, err := h.ReadFile(ctx, applied.File)
-		if errors.Is(err, fs.ErrNotExist) {
-			return nil, nil
-		}
+		content, err := hostio.ReadOptional(ctx, h, applied.File)
 		return applied.Decode(content), err
 	})
 	for _, own := range all {

@@ -1,7 +1,6 @@
 package session
 
 import (
-	"cmp"
 	"context"
 	"crypto/tls"
 	"crypto/x509"
@@ -9,11 +8,11 @@ import (
 	"fmt"
 	"net"
 	"path"
-	"sync"
 
 	"github.com/ha-install/ha-install/inventory"
 	"github.com/ha-install/ha-install/provision/etcd"
 	"github.com/ha-install/ha-install/provision/failure"
+	"github.com/ha-install/ha-install/provision/internal/parallel"
 	"github.com/ha-install/ha-install/provision/kube"
 	"github.com/ha-install/ha-install/provision/kubehost"
 	"github.com/ha-install/ha-install/provision/layout"
@@ -116,14 +115,10 @@ func (s *Session) EtcdTLS(ctx context.Context, ih inventory.Host) (*tls.Config, 
 
 // EtcdClientTLS builds a TLS configuration from a master's etcd CA and health check certificate.
 func EtcdClientTLS(ctx context.Context, h state.FileReader) (*tls.Config, error) {
-	var pem [3][]byte
-	var errs [3]error
-	var reads sync.WaitGroup
-	for i, name := range []string{"etcd/ca.crt", "etcd/healthcheck-client.crt", "etcd/healthcheck-client.key"} {
-		reads.Go(func() { pem[i], errs[i] = h.ReadFile(ctx, path.Join(kubehost.PKIDir, name)) })
-	}
-	reads.Wait()
-	if err := cmp.Or(errs[0], errs[1], errs[2]); err != nil {
+	pem, err := parallel.Try(parallel.All, []string{"etcd/ca.crt", "etcd/healthcheck-client.crt", "etcd/healthcheck-client.key"}, func(name string) ([]byte, error) {
+		return h.ReadFile(ctx, path.Join(kubehost.PKIDir, name))
+	})
+	if err != nil {
 		return nil, err
 	}
 	pair, err := tls.X509KeyPair(pem[1], pem[2])

@@ -5,7 +5,6 @@ import (
 	"maps"
 	"slices"
 	"strings"
-	"sync"
 	"time"
 
 	"github.com/ha-install/ha-install/inventory"
@@ -40,17 +39,10 @@ func (s *Session) awaitEarlierSteps(ctx context.Context, run *phase.Runner) erro
 
 // runningSteps returns the IDs of running steps, by host.
 func (s *Session) runningSteps(ctx context.Context) (map[string][]string, error) {
-	var mu sync.Mutex
-	running := map[string][]string{}
-	err := s.EachOrLeaveOut(ctx, s.Cluster.Spec.Hosts, func(ctx context.Context, ih inventory.Host, h host.Host) error {
-		ids, err := kubehost.RunningSteps(ctx, h)
-		mu.Lock()
-		defer mu.Unlock()
-		if len(ids) > 0 {
-			running[ih.Name] = ids
-		}
-		return err
+	running, err := GatherOrLeaveOut(ctx, s, s.Cluster.Spec.Hosts, func(ctx context.Context, _ inventory.Host, h host.Host) ([]string, error) {
+		return kubehost.RunningSteps(ctx, h)
 	})
+	maps.DeleteFunc(running, func(_ string, ids []string) bool { return len(ids) == 0 })
 	return running, err
 }
 

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"io/fs"
-	"sync"
 
 	"github.com/ha-install/ha-install/inventory"
 	"github.com/ha-install/ha-install/provision/host"
@@ -13,14 +12,8 @@ import (
 
 // ReadMasters inspects all masters in parallel.
 func (s *Session) ReadMasters(ctx context.Context) (map[string]state.Master, error) {
-	var mu sync.Mutex
-	seen := map[string]state.Master{}
-	err := s.Each(ctx, s.Cluster.ControlPlanes(), func(ctx context.Context, ih inventory.Host, h host.Host) error {
-		m, err := state.ReadMaster(ctx, ih, h, s.Cluster.IsAdopted())
-		mu.Lock()
-		defer mu.Unlock()
-		seen[ih.Name] = m
-		return err
+	seen, err := Gather(ctx, s, s.Cluster.ControlPlanes(), func(ctx context.Context, ih inventory.Host, h host.Host) (state.Master, error) {
+		return state.ReadMaster(ctx, ih, h, s.Cluster.IsAdopted())
 	})
 	state.DropSuperseded(seen)
 	return seen, err

@@ -45,9 +45,20 @@ func FromAPI[T any](s *Session, f func(context.Context, *kube.Client) (T, error)
 
 // Gather is Each for a question. It returns the answers by host name, without those that failed.
 func Gather[T any](ctx context.Context, s *Session, hosts []inventory.Host, ask func(context.Context, inventory.Host, host.Host) (T, error)) (map[string]T, error) {
+	return gather(ctx, s.Each, hosts, ask)
+}
+
+// GatherOrLeaveOut is Gather, but leaves the workers that fail out if it may.
+func GatherOrLeaveOut[T any](ctx context.Context, s *Session, hosts []inventory.Host, ask func(context.Context, inventory.Host, host.Host) (T, error)) (map[string]T, error) {
+	return gather(ctx, s.EachOrLeaveOut, hosts, ask)
+}
+
+type visit func(context.Context, []inventory.Host, func(context.Context, inventory.Host, host.Host) error) error
+
+func gather[T any](ctx context.Context, each visit, hosts []inventory.Host, ask func(context.Context, inventory.Host, host.Host) (T, error)) (map[string]T, error) {
 	var mu sync.Mutex
 	answers := map[string]T{}
-	err := s.Each(ctx, hosts, func(ctx context.Context, ih inventory.Host, h host.Host) error {
+	err := each(ctx, hosts, func(ctx context.Context, ih inventory.Host, h host.Host) error {
 		answer, err := ask(ctx, ih, h)
 		mu.Lock()
 		defer mu.Unlock()

@@ -8,11 +8,10 @@ import (
 	"strings"
 	"time"
 
-	"golang.org/x/sync/errgroup"
-
 	"github.com/ha-install/ha-install/inventory"
 	"github.com/ha-install/ha-install/provision/failure"
 	"github.com/ha-install/ha-install/provision/host"
+	"github.com/ha-install/ha-install/provision/internal/parallel"
 	"github.com/ha-install/ha-install/provision/kube"
 	"github.com/ha-install/ha-install/provision/layout"
 	"github.com/ha-install/ha-install/templates/timing"
@@ -44,17 +43,13 @@ func tunnelRefusal(ctx context.Context, ih inventory.Host, h host.Host) error {
 	if ih.Role == inventory.RoleControlPlane {
 		addresses = append(addresses, net.JoinHostPort(ih.IP().String(), layout.APIPort))
 	}
-	var dials errgroup.Group
-	for _, address := range addresses {
-		dials.Go(func() error {
-			conn, err := h.DialContext(ctx, "tcp", address)
-			if err == nil {
-				_ = conn.Close()
-			} else if strings.Contains(err.Error(), host.TunnelsForbidden) {
-				return err
-			}
-			return nil
-		})
-	}
-	return dials.Wait()
+	return parallel.Each(parallel.All, addresses, func(address string) error {
+		conn, err := h.DialContext(ctx, "tcp", address)
+		if err == nil {
+			_ = conn.Close()
+		} else if strings.Contains(err.Error(), host.TunnelsForbidden) {
+			return err
+		}
+		return nil
+	})
 }

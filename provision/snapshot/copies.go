@@ -13,6 +13,7 @@ import (
 	"github.com/ha-install/ha-install/inventory"
 	"github.com/ha-install/ha-install/provision/backup"
 	"github.com/ha-install/ha-install/provision/copies"
+	"github.com/ha-install/ha-install/provision/internal/parallel"
 	"github.com/ha-install/ha-install/provision/phase"
 	"github.com/ha-install/ha-install/provision/session"
 	"github.com/ha-install/ha-install/provision/units"
@@ -203,21 +204,14 @@ type CopyListing struct {
 
 // ListCopies lists all locations in parallel.
 func ListCopies(ctx context.Context, s *session.Session, o CopyOptions) []CopyListing {
-	places := copyLocations(s, o)
-	kept := make([]CopyListing, len(places))
-	var all sync.WaitGroup
-	for i, place := range places {
-		all.Go(func() {
-			k := &kept[i]
-			k.Place = place.Name
-			k.Err = place.Use(ctx, func(p *copies.Place) (err error) {
-				k.Copies, err = p.List(ctx, s.Cluster.Metadata.Name)
-				return err
-			})
+	return parallel.Map(copyLocations(s, o), func(place CopyLocation) (k CopyListing) {
+		k.Place = place.Name
+		k.Err = place.Use(ctx, func(p *copies.Place) (err error) {
+			k.Copies, err = p.List(ctx, s.Cluster.Metadata.Name)
+			return err
 		})
-	}
-	all.Wait()
-	return kept
+		return k
+	})
 }
 
 // FetchBackup downloads the named backup from the first location with an intact copy, into

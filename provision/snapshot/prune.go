@@ -3,11 +3,12 @@ package snapshot
 import (
 	"context"
 	"path"
-	"sync"
+	"slices"
 	"time"
 
 	"github.com/ha-install/ha-install/provision/backup"
 	"github.com/ha-install/ha-install/provision/copies"
+	"github.com/ha-install/ha-install/provision/internal/parallel"
 	"github.com/ha-install/ha-install/provision/session"
 )
 
@@ -22,26 +23,17 @@ type PrunedCopy struct {
 // deletes the surplus oldest first. The newest copy counts towards the rule only after a
 // full read. Older copies are trusted: their manifests were written after a read-back.
 func PruneCopies(ctx context.Context, s *session.Session, o CopyOptions, r backup.Rule, now time.Time, dry bool) []PrunedCopy {
-	places := copyLocations(s, o)
-	pruned := make([][]PrunedCopy, len(places))
-	var all sync.WaitGroup
-	for i, place := range places {
-		all.Go(func() {
-			err := place.Use(ctx, func(p *copies.Place) (err error) {
-				pruned[i], err = PruneAt(ctx, p, s.Cluster.Metadata.Name, PruneOptions{Rule: r, Now: now, dry: dry})
-				return err
-			})
-			if err != nil {
-				pruned[i] = append(pruned[i], PrunedCopy{Place: place.Name, Err: err})
-			}
+	all := parallel.Map(copyLocations(s, o), func(place CopyLocation) (pruned []PrunedCopy) {
+		err := place.Use(ctx, func(p *copies.Place) (err error) {
+			pruned, err = PruneAt(ctx, p, s.Cluster.Metadata.Name, PruneOptions{Rule: r, Now: now, dry: dry})
+			return err
 		})
-	}
-	all.Wait()
-	var flat []PrunedCopy
-	for _, of := range pruned {
-		flat = append(flat, of...)
-	}
-	return flat
+		if err != nil {
+			pruned = append(pruned, PrunedCopy{Place: place.Name, Err: err})
+		}
+		return pruned
+	})
+	return slices.Concat(all...)
 }
 
 // PruneOptions holds the options for pruning one location.

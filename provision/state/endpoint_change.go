@@ -3,12 +3,11 @@ package state
 import (
 	"context"
 	"encoding/json"
-	"errors"
 	"fmt"
-	"io/fs"
 	"slices"
 
 	"github.com/ha-install/ha-install/inventory"
+	"github.com/ha-install/ha-install/provision/internal/hostio"
 	"github.com/ha-install/ha-install/provision/layout"
 )
 
@@ -55,11 +54,8 @@ func (e *EndpointChange) NextCommand() string {
 
 // ReadEndpointChange returns a master's record, or nil if it has none.
 func ReadEndpointChange(ctx context.Context, h FileReader) (*EndpointChange, error) {
-	data, err := h.ReadFile(ctx, layout.EndpointChangeFile)
-	if errors.Is(err, fs.ErrNotExist) {
-		return nil, nil
-	}
-	if err != nil {
+	data, err := hostio.ReadOptional(ctx, h, layout.EndpointChangeFile)
+	if data == nil {
 		return nil, err
 	}
 	e := &EndpointChange{}

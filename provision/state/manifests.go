@@ -6,12 +6,15 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"maps"
+	"slices"
 	"strings"
 
 	corev1 "k8s.io/api/core/v1"
 	"sigs.k8s.io/yaml"
 
 	"github.com/ha-install/ha-install/provision/host"
+	"github.com/ha-install/ha-install/provision/internal/hostio"
 	"github.com/ha-install/ha-install/provision/kube"
 	"github.com/ha-install/ha-install/provision/kubehost"
 	"github.com/ha-install/ha-install/provision/layout"
@@ -63,18 +66,12 @@ func ManifestTags(ctx context.Context, h host.Reader) (map[string]string, error)
 	if err != nil {
 		return nil, err
 	}
+	manifests, err := hostio.ReadAll(ctx, h, slices.Sorted(maps.Keys(there))...)
 	tags := map[string]string{}
 	for i, component := range kube.Components {
-		if _, ok := there[paths[i]]; !ok {
-			continue
-		}
-		manifest, err := h.ReadFile(ctx, paths[i])
-		if err != nil {
-			return nil, err
-		}
-		if tag, err := ImageVersion(paths[i], manifest); err == nil {
+		if tag, err := ImageVersion(paths[i], manifests[paths[i]]); err == nil {
 			tags[component] = tag
 		}
 	}
-	return tags, nil
+	return tags, err
 }

@@ -3,9 +3,7 @@ package state
 import (
 	"context"
 	"encoding/json"
-	"errors"
 	"fmt"
-	"io/fs"
 	"slices"
 	"strings"
 	"time"
@@ -14,6 +12,7 @@ import (
 	"github.com/ha-install/ha-install/provision/backup"
 	"github.com/ha-install/ha-install/provision/failure"
 	"github.com/ha-install/ha-install/provision/host"
+	"github.com/ha-install/ha-install/provision/internal/hostio"
 	"github.com/ha-install/ha-install/provision/layout"
 	"github.com/ha-install/ha-install/provision/quorum"
 	"github.com/ha-install/ha-install/provision/units"
@@ -72,11 +71,8 @@ type Loss struct {
 
 // ReadRestoreNote reads a master's restore note. It returns nil, nil if there is none.
 func ReadRestoreNote(ctx context.Context, h host.Reader) (*RestoreNote, error) {
-	data, err := h.ReadFile(ctx, layout.RestoreFile)
-	if errors.Is(err, fs.ErrNotExist) {
-		return nil, nil
-	}
-	if err != nil {
+	data, err := hostio.ReadOptional(ctx, h, layout.RestoreFile)
+	if data == nil {
 		return nil, err
 	}
 	var n RestoreNote
@@ -88,12 +84,7 @@ func ReadRestoreNote(ctx context.Context, h host.Reader) (*RestoreNote, error) {
 
 // WriteRestoreNote replaces a master's restore note.
 func WriteRestoreNote(ctx context.Context, h host.Host, n RestoreNote) error {
-	content, err := json.Marshal(n)
-	if err != nil {
-		return err
-	}
-	_, err = h.Upload(ctx, host.File{Path: layout.RestoreFile, Mode: 0o600, Content: content})
-	return err
+	return hostio.WriteJSON(ctx, h, layout.RestoreFile, 0o600, n)
 }
 
 // Includes reports whether a master takes part in this restore.

@@ -3,28 +3,24 @@ package status
 import (
 	"context"
 	"slices"
-	"sync"
 
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/ha-install/ha-install/provision/internal/handedit"
+	"github.com/ha-install/ha-install/provision/internal/parallel"
 	"github.com/ha-install/ha-install/provision/kube"
 	"github.com/ha-install/ha-install/provision/node"
 )
 
 // editedConfigMaps passes over one that it cannot read: a cluster may do without kube-proxy, and other checks judge the API.
 func editedConfigMaps(ctx context.Context, client *kube.Client, configs *handedit.Configs) []handedit.Finding {
-	var found [2][]handedit.Finding
-	var reads sync.WaitGroup
-	for i, m := range []node.ComponentConfig{node.KubeletConfigMap, node.KubeProxyConfigMap} {
-		reads.Go(func() {
-			if cm, err := client.CoreV1().ConfigMaps(metav1.NamespaceSystem).Get(ctx, m.ConfigMap, metav1.GetOptions{}); err == nil {
-				found[i] = configs.Beyond("the ConfigMap "+m.ConfigMap, m.Group, []byte(cm.Data[m.Key]))
-			}
-		})
-	}
-	reads.Wait()
-	return slices.Concat(found[:]...)
+	found := parallel.Map([]node.ComponentConfig{node.KubeletConfigMap, node.KubeProxyConfigMap}, func(m node.ComponentConfig) []handedit.Finding {
+		if cm, err := client.CoreV1().ConfigMaps(metav1.NamespaceSystem).Get(ctx, m.ConfigMap, metav1.GetOptions{}); err == nil {
+			return configs.Beyond("the ConfigMap "+m.ConfigMap, m.Group, []byte(cm.Data[m.Key]))
+		}
+		return nil
+	})
+	return slices.Concat(found...)
 }
 
 func (c *evaluation) undoneByUpgrade(edits []handedit.Finding) (texts []string) {

@@ -3,9 +3,9 @@ package status
 import (
 	"context"
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
-	"sync"
 	"time"
 
 	"github.com/ha-install/ha-install/inventory"
@@ -34,27 +34,24 @@ type expiredCertificates struct {
 // checking quorum: expired certificates look like lost quorum. away lists the unreachable
 // hosts.
 func RequireValidCertificates(ctx context.Context, s *session.Session, masters, away []inventory.Host) error {
-	var mu sync.Mutex
-	var expired []expiredCertificates
-	err := s.Each(ctx, masters, func(ctx context.Context, ih inventory.Host, h host.Host) error {
+	gone, err := session.Gather(ctx, s, masters, func(ctx context.Context, ih inventory.Host, h host.Host) ([]Expiry, error) {
 		p, err := probeHost(ctx, h, ih.Role)
 		if err != nil {
-			return err
+			return nil, err
 		}
-		gone := slices.DeleteFunc(p.certificates, func(e Expiry) bool {
+		return slices.DeleteFunc(p.certificates, func(e Expiry) bool {
 			return !slices.Contains(essentialCertificates, e.File) || time.Now().Before(e.NotAfter)
-		})
-		mu.Lock()
-		defer mu.Unlock()
-		if len(gone) > 0 {
-			expired = append(expired, expiredCertificates{ih.Name, gone})
-		}
-		return nil
+		}), nil
 	})
+	var expired []expiredCertificates
+	for _, name := range slices.Sorted(maps.Keys(gone)) {
+		if len(gone[name]) > 0 {
+			expired = append(expired, expiredCertificates{name, gone[name]})
+		}
+	}
 	if err != nil || len(expired) == 0 {
 		return err
 	}
-	slices.SortFunc(expired, func(a, b expiredCertificates) int { return strings.Compare(a.host, b.host) })
 	return expiredCertificatesError(expired, away)
 }
 

@@ -2,9 +2,7 @@ package status
 
 import (
 	"context"
-	"errors"
 	"fmt"
-	"io/fs"
 	"slices"
 	"strings"
 	"time"
@@ -12,6 +10,7 @@ import (
 	"github.com/ha-install/ha-install/inventory"
 	"github.com/ha-install/ha-install/provision/certs"
 	"github.com/ha-install/ha-install/provision/host"
+	"github.com/ha-install/ha-install/provision/internal/hostio"
 	"github.com/ha-install/ha-install/provision/pki"
 	"github.com/ha-install/ha-install/templates"
 )
@@ -35,12 +34,9 @@ func (c *hostChecks) renewal(ctx context.Context, h host.Reader) {
 		return
 	}
 	c.check("its kubelet's serving certificate", func() error {
-		content, err := h.ReadFile(ctx, certs.KubeletServer)
+		content, err := hostio.ReadOptional(ctx, h, certs.KubeletServer) // the kubelet may be configured with another
 		if rows, _ := pki.Expiry(map[string][]byte{certs.KubeletServer: content}); len(rows) > 0 {
 			c.st.KubeletServing = &Expiry{rows[0].File, rows[0].Subject, rows[0].NotAfter}
-		}
-		if errors.Is(err, fs.ErrNotExist) { // the kubelet is configured with another
-			return nil
 		}
 		return err
 	})

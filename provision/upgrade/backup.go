@@ -8,6 +8,7 @@ import (
 
 	"github.com/ha-install/ha-install/inventory"
 	"github.com/ha-install/ha-install/provision/controlplane"
+	"github.com/ha-install/ha-install/provision/internal/hostio"
 	"github.com/ha-install/ha-install/provision/layout"
 	"github.com/ha-install/ha-install/provision/phase"
 	"github.com/ha-install/ha-install/provision/snapshot"
@@ -50,8 +51,7 @@ func (u *clusterUpgrade) saveKubernetesDir(ih inventory.Host) phase.Phase {
 			if due, err := u.needsUpgrade(ctx, ih); !due || err != nil {
 				return err == nil, err
 			}
-			seen, err := h.Stat(ctx, u.preUpgradeDir()+"/admin.conf")
-			return len(seen) > 0, err
+			return hostio.Exists(ctx, h, u.preUpgradeDir()+"/admin.conf")
 		},
 		Do: func(ctx context.Context) error {
 			return system.RunAll(ctx, h, []string{"sh", "-c", controlplane.CopyDirScript, "sh", "/etc/kubernetes", u.preUpgradeDir()})

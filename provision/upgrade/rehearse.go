@@ -2,8 +2,6 @@ package upgrade
 
 import (
 	"context"
-	"errors"
-	"io/fs"
 	"slices"
 
 	corev1 "k8s.io/api/core/v1"
@@ -14,6 +12,7 @@ import (
 	"github.com/ha-install/ha-install/provision/clusterdns"
 	"github.com/ha-install/ha-install/provision/controlplane"
 	"github.com/ha-install/ha-install/provision/host"
+	"github.com/ha-install/ha-install/provision/internal/hostio"
 	"github.com/ha-install/ha-install/provision/internal/rehearse"
 	"github.com/ha-install/ha-install/provision/kube"
 	"github.com/ha-install/ha-install/provision/kubehost"
@@ -74,11 +73,8 @@ func (u *clusterUpgrade) isMisconfigured(ctx context.Context, h host.Reader, n *
 	if n.Status.NodeInfo.KubeletVersion != u.Cluster.Spec.Kubernetes.Version {
 		return false, nil
 	}
-	config, err := h.ReadFile(ctx, kubehost.KubeletConfig)
-	if errors.Is(err, fs.ErrNotExist) {
-		return false, nil
-	}
-	if err != nil {
+	config, err := hostio.ReadOptional(ctx, h, kubehost.KubeletConfig)
+	if config == nil {
 		return false, err
 	}
 	if fields, err := kubeadm.PendingChanges(u.Cluster, kubeadm.KubeletGroup, config); err != nil || len(fields) == 0 && !ownChange {

@@ -10,13 +10,13 @@ import (
 	"strings"
 
 	"github.com/aymanbagabas/go-udiff"
-	certutil "k8s.io/client-go/util/cert"
 
 	"github.com/ha-install/ha-install/inventory"
 	"github.com/ha-install/ha-install/provision/failure"
 	"github.com/ha-install/ha-install/provision/host"
 	"github.com/ha-install/ha-install/provision/internal/drift"
 	"github.com/ha-install/ha-install/provision/internal/fetch"
+	"github.com/ha-install/ha-install/provision/internal/hostio"
 	"github.com/ha-install/ha-install/provision/internal/staticpod"
 	"github.com/ha-install/ha-install/provision/kube"
 	"github.com/ha-install/ha-install/provision/kubehost"
@@ -36,11 +36,8 @@ var (
 // invalidatesCheckpoints reports whether the inventory invalidates a kubelet's checkpoints, or
 // may do so unseen. mayReserve is true after an interrupted upgrade, and if the node's own settings change.
 func (u *clusterUpgrade) invalidatesCheckpoints(ctx context.Context, h host.Reader, mayReserve bool) (bool, error) {
-	config, err := h.ReadFile(ctx, kubehost.KubeletConfig)
-	if errors.Is(err, fs.ErrNotExist) {
-		return false, nil
-	}
-	if err != nil {
+	config, err := hostio.ReadOptional(ctx, h, kubehost.KubeletConfig)
+	if config == nil {
 		return false, err
 	}
 	static := strings.Contains(strings.ToLower(string(config)), "managerpolicy: static")
@@ -156,15 +153,11 @@ func missingSANs(ctx context.Context, h host.Reader, names []string) ([]string, 
 	if len(names) == 0 {
 		return nil, nil
 	}
-	data, err := h.ReadFile(ctx, apiServerCertPath)
+	serving, err := hostio.ReadCertificate(ctx, h, apiServerCertPath)
 	if err != nil {
 		return nil, err
 	}
-	all, err := certutil.ParseCertsPEM(data)
-	if err != nil {
-		return nil, fmt.Errorf("%s: %w", apiServerCertPath, err)
-	}
-	return slices.DeleteFunc(slices.Clone(names), func(name string) bool { return all[0].VerifyHostname(name) == nil }), nil
+	return slices.DeleteFunc(slices.Clone(names), func(name string) bool { return serving.VerifyHostname(name) == nil }), nil
 }
 
 // staticPodDocuments returns kubeadm's configuration from which a master's static pods were written.

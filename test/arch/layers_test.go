@@ -45,11 +45,11 @@ var layers = []string{
 	"firewall hostfacts linkprobe provision/internal/helm",
 	"backup hostfiles sshhost provision/internal/staticpod provision/internal/keyring",
 	"layout system sshconn provision/internal/look",
-	"kubehost provision/internal/netplugin provision/internal/admission provision/internal/unlisted provision/internal/workload provision/internal/diagnose",
+	"kubehost provision/internal/hostio provision/internal/netplugin provision/internal/admission provision/internal/unlisted provision/internal/workload provision/internal/diagnose",
 	"host etcd kube provision/internal/dependents provision/internal/drift provision/restore/internal/atrest",
 	"objects registry debs rpms quorum phase pki certs bundle sftpio sshconfig probe release failure",
 	"download signature sbom distribution",
-	"units provision/internal/update provision/internal/oneshot provision/internal/podstate",
+	"units provision/internal/parallel provision/internal/update provision/internal/oneshot provision/internal/podstate",
 
 	"templates/settings",
 	"templates/kubeadm",

@@ -14,6 +14,7 @@ import (
 	"github.com/ha-install/ha-install/provision/endpoint"
 	"github.com/ha-install/ha-install/provision/gate"
 	"github.com/ha-install/ha-install/provision/host"
+	"github.com/ha-install/ha-install/provision/internal/hostio"
 	"github.com/ha-install/ha-install/provision/internal/rejoin"
 	"github.com/ha-install/ha-install/provision/internal/repoint"
 	"github.com/ha-install/ha-install/provision/kubehost"
@@ -34,7 +35,7 @@ func (m *move) record(name string, stage state.EndpointStage) phase.Stage {
 		if err != nil {
 			return nil, err
 		}
-		if has, err := readIfPresent(ctx, h, layout.EndpointChangeFile); err != nil || slices.Equal(has, wanted) {
+		if has, err := hostio.ReadOptional(ctx, h, layout.EndpointChangeFile); err != nil || slices.Equal(has, wanted) {
 			return nil, err
 		}
 		return []host.File{{Path: layout.EndpointChangeFile, Mode: 0o600, Content: wanted}}, nil
@@ -77,7 +78,7 @@ func apiServerOf(ih inventory.Host) string { return net.JoinHostPort(ih.IP().Str
 func (m *move) documents(ih inventory.Host) phase.Phase {
 	due := func(ctx context.Context, h host.Host) (files []host.File, _ error) {
 		for _, path := range []string{kubehost.InitConfig, layout.SettingsFile, layout.StoredConfigFile} {
-			content, err := readIfPresent(ctx, h, path)
+			content, err := hostio.ReadOptional(ctx, h, path)
 			if err == nil {
 				content, err = repoint.Documents(m.Cluster, content)
 			}
@@ -105,7 +106,7 @@ func (m *move) staleKubeconfigs(ctx context.Context, ih inventory.Host, h host.R
 		paths = append(paths, kubehost.AdminConf, kubehost.SuperAdminConf)
 	}
 	for _, path := range paths {
-		content, err := readIfPresent(ctx, h, path)
+		content, err := hostio.ReadOptional(ctx, h, path)
 		if err == nil {
 			content, err = repoint.Kubeconfig(content, m.Endpoint(), func(server string) bool { return server != apiServerOf(ih) })
 		}

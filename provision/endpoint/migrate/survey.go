@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io/fs"
 	"maps"
 	"net"
 	"slices"
@@ -18,6 +17,7 @@ import (
 	"github.com/ha-install/ha-install/provision/host"
 	"github.com/ha-install/ha-install/provision/internal/fetch"
 	"github.com/ha-install/ha-install/provision/internal/gatekeeper"
+	"github.com/ha-install/ha-install/provision/internal/hostio"
 	"github.com/ha-install/ha-install/provision/internal/repoint"
 	"github.com/ha-install/ha-install/provision/state"
 	"github.com/ha-install/ha-install/templates"
@@ -134,7 +134,7 @@ func (m *move) readRunning(ctx context.Context) (r running, _ error) {
 // readBalancer fills in the VIP's settings if the host runs a keepalived of this cluster.
 func (r *running) readBalancer(ctx context.Context, m *move, ih inventory.Host) error {
 	h := m.On(ih.Name)
-	keepalived, err := readIfPresent(ctx, h, templates.KeepalivedPath)
+	keepalived, err := hostio.ReadOptional(ctx, h, templates.KeepalivedPath)
 	if ours, _ := templates.HAProxyOf(m.Cluster, keepalived); err != nil || !ours { // both files have the same header
 		return err
 	}
@@ -144,17 +144,9 @@ func (r *running) readBalancer(ctx context.Context, m *move, ih inventory.Host) 
 	if r.LoadBalancer.Mode = inventory.BalancerDedicated; ih.Role == inventory.RoleControlPlane {
 		r.LoadBalancer.Mode = inventory.BalancerMasters
 	}
-	haproxy, err := readIfPresent(ctx, h, templates.HAProxyConfigPath)
+	haproxy, err := hostio.ReadOptional(ctx, h, templates.HAProxyConfigPath)
 	r.frontends = templates.FrontendsIn(haproxy)
 	return err
-}
-
-func readIfPresent(ctx context.Context, h host.Reader, path string) ([]byte, error) {
-	content, err := h.ReadFile(ctx, path)
-	if errors.Is(err, fs.ErrNotExist) {
-		return nil, nil
-	}
-	return content, err
 }
 
 // refuseChange refuses a pair of endpoints that cannot both work.

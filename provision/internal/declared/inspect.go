@@ -4,9 +4,7 @@ import (
 	"cmp"
 	"context"
 	_ "embed"
-	"errors"
 	"fmt"
-	"io/fs"
 	"slices"
 	"strings"
 
@@ -17,6 +15,7 @@ import (
 	"github.com/ha-install/ha-install/provision/distribution"
 	"github.com/ha-install/ha-install/provision/host"
 	"github.com/ha-install/ha-install/provision/hostpkg"
+	"github.com/ha-install/ha-install/provision/internal/hostio"
 	"github.com/ha-install/ha-install/provision/kubehost"
 	"github.com/ha-install/ha-install/provision/layout"
 	"github.com/ha-install/ha-install/provision/system"
@@ -67,10 +66,8 @@ func Inspect(ctx context.Context, r host.Reader, c *inventory.Cluster, ih invent
 func identify(ctx context.Context, r host.Reader, h Host) (_ Host, found Found, _ error) {
 	seen, err := r.Stat(ctx, append([]string{layout.AdoptedFile, layout.SettingsFile}, LinkSigns...)...)
 	read := func(name string) []byte {
-		content, failed := r.ReadFile(ctx, name)
-		if !errors.Is(failed, fs.ErrNotExist) {
-			err = cmp.Or(err, failed)
-		}
+		content, failed := hostio.ReadOptional(ctx, r, name)
+		err = cmp.Or(err, failed)
 		return content
 	}
 	h.Release, h.Adopted = distribution.Identify(read(osRelease)), seen[layout.AdoptedFile].Sum != ""

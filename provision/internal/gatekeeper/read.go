@@ -10,7 +10,6 @@ import (
 	"regexp"
 	"slices"
 	"strings"
-	"sync"
 
 	"golang.org/x/sync/errgroup"
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
@@ -20,8 +19,10 @@ import (
 	"github.com/ha-install/ha-install/inventory"
 	"github.com/ha-install/ha-install/provision/host"
 	"github.com/ha-install/ha-install/provision/internal/applied"
+	"github.com/ha-install/ha-install/provision/internal/hostio"
 	"github.com/ha-install/ha-install/provision/internal/keyring"
 	"github.com/ha-install/ha-install/provision/internal/netplugin"
+	"github.com/ha-install/ha-install/provision/internal/parallel"
 	"github.com/ha-install/ha-install/provision/kube"
 	"github.com/ha-install/ha-install/provision/kubehost"
 	"github.com/ha-install/ha-install/provision/layout"
@@ -87,29 +88,12 @@ func ReadHost(ctx context.Context, h host.Reader, role inventory.Role) (Host, er
 		return Host{}, err
 	}
 	there := func(path string) bool { _, is := seen[path]; return is }
-	is := Host{files: disk{}, upgrading: there(layout.UpgradeMarkerFile), flannel: there(flannelFile), cilium: there(ciliumFile)}
+	is := Host{upgrading: there(layout.UpgradeMarkerFile), flannel: there(flannelFile), cilium: there(ciliumFile)}
 	is.outOfService, is.held = there(OutOfServiceFile), there(HoldFile("kubelet"))
 	is.joined = there(joinDocuments)
 	is.NoNode = !there(kubehost.KubeletConfig) || !there(kubehost.KubeletConf)
-	var mu sync.Mutex
-	var reads errgroup.Group
-	for _, path := range wanted {
-		if !there(path) || !seen[path].Mode.IsRegular() {
-			continue
-		}
-		reads.Go(func() error {
-			content, err := h.ReadFile(ctx, path)
-			mu.Lock()
-			defer mu.Unlock()
-			if err == nil {
-				is.files[path] = content
-			} else if !errors.Is(err, fs.ErrNotExist) {
-				return err
-			}
-			return nil
-		})
-	}
-	if err := reads.Wait(); err != nil {
+	regular := slices.DeleteFunc(slices.Clone(wanted), func(path string) bool { return !there(path) || !seen[path].Mode.IsRegular() })
+	if is.files, err = hostio.ReadAll(ctx, h, regular...); err != nil {
 		return Host{}, err
 	}
 	is.decode(ctx)
@@ -243,14 +227,9 @@ func ReadAPI(ctx context.Context, client *kube.Client) (*API, error) {
 // Archived returns a master's records for a backup's sealed archive, which earlier releases pass over. A
 // backup must not fail for one of them.
 func Archived(ctx context.Context, h state.FileReader) []templates.File {
-	files := []templates.File{{Path: layout.RotationFile}, {Path: layout.EndpointChangeFile}, {Path: applied.File}}
-	var reads sync.WaitGroup
-	for i := range files {
-		reads.Go(func() {
-			files[i].Mode, files[i].Secret = 0o600, true
-			files[i].Content, _ = h.ReadFile(ctx, files[i].Path)
-		})
-	}
-	reads.Wait()
+	files := parallel.Map([]string{layout.RotationFile, layout.EndpointChangeFile, applied.File}, func(path string) templates.File {
+		content, _ := h.ReadFile(ctx, path)
+		return templates.File{Path: path, Mode: 0o600, Secret: true, Content: content}
+	})
 	return slices.DeleteFunc(files, func(f templates.File) bool { return len(f.Content) == 0 })
 }

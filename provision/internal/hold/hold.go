@@ -13,6 +13,7 @@ import (
 	"github.com/ha-install/ha-install/provision/gate"
 	"github.com/ha-install/ha-install/provision/host"
 	"github.com/ha-install/ha-install/provision/internal/gatekeeper"
+	"github.com/ha-install/ha-install/provision/internal/hostio"
 	"github.com/ha-install/ha-install/provision/layout"
 	"github.com/ha-install/ha-install/provision/phase"
 	"github.com/ha-install/ha-install/provision/quorum"
@@ -48,8 +49,7 @@ func flag(daemon string) host.File {
 // Held reports whether a daemon is held. The kubelet's file comes last, also on a host without a kubelet, so
 // it says that the whole host has stopped.
 func Held(ctx context.Context, h host.Reader, daemon string) (bool, error) {
-	seen, err := h.Stat(ctx, gatekeeper.HoldFile(daemon))
-	return len(seen) > 0, err
+	return hostio.Exists(ctx, h, gatekeeper.HoldFile(daemon))
 }
 
 // Turn stops a host that serves, behind the usual gates.

@@ -7,7 +7,6 @@ import (
 	"encoding/base64"
 	"errors"
 	"fmt"
-	"io/fs"
 	"regexp"
 	"slices"
 	"strings"
@@ -15,6 +14,7 @@ import (
 	apiserverv1 "k8s.io/apiserver/pkg/apis/apiserver/v1"
 	"sigs.k8s.io/yaml"
 
+	"github.com/ha-install/ha-install/provision/internal/hostio"
 	"github.com/ha-install/ha-install/provision/layout"
 	"github.com/ha-install/ha-install/provision/pki"
 	"github.com/ha-install/ha-install/templates"
@@ -132,11 +132,8 @@ var ErrDamaged = errors.New("is damaged")
 
 // Retired returns the keys in a master's RetiredPath, if it has that file.
 func Retired(ctx context.Context, h FileReader) ([]Key, error) {
-	document, err := h.ReadFile(ctx, RetiredPath)
-	if errors.Is(err, fs.ErrNotExist) {
-		return nil, nil
-	}
-	if err != nil {
+	document, err := hostio.ReadOptional(ctx, h, RetiredPath)
+	if document == nil {
 		return nil, err
 	}
 	r, err := ParseSecrets(document)

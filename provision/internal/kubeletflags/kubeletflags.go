@@ -8,7 +8,6 @@ package kubeletflags
 import (
 	"context"
 	"errors"
-	"io/fs"
 	"maps"
 	"path"
 	"reflect"
@@ -22,6 +21,7 @@ import (
 	"github.com/ha-install/ha-install/provision/host"
 	"github.com/ha-install/ha-install/provision/hostfiles"
 	"github.com/ha-install/ha-install/provision/internal/declared"
+	"github.com/ha-install/ha-install/provision/internal/hostio"
 	"github.com/ha-install/ha-install/provision/kubehost"
 	"github.com/ha-install/ha-install/provision/layout"
 	"github.com/ha-install/ha-install/templates"
@@ -95,7 +95,7 @@ type State struct {
 
 // Read returns a node's state. A node without the file has nothing to change.
 func Read(ctx context.Context, h host.Reader, ih inventory.Host) (State, error) {
-	text, err := readIfThere(ctx, h, File)
+	text, err := hostio.ReadOptional(ctx, h, File)
 	s := parse(ih, string(text))
 	if err != nil || s.have == nil {
 		return s, err
@@ -106,7 +106,7 @@ func Read(ctx context.Context, h host.Reader, ih inventory.Host) (State, error) 
 		}
 	}
 	if dir := s.dropInDir(); dir != "" {
-		text, err := readIfThere(ctx, h, path.Join(dir, templates.KubeletDropInName))
+		text, err := hostio.ReadOptional(ctx, h, path.Join(dir, templates.KubeletDropInName))
 		if err != nil {
 			return s, err
 		}
@@ -116,7 +116,7 @@ func Read(ctx context.Context, h host.Reader, ih inventory.Host) (State, error) 
 		return s, nil
 	}
 	for _, record := range records[ih.Role] {
-		documents, err := readIfThere(ctx, h, record)
+		documents, err := hostio.ReadOptional(ctx, h, record)
 		if err != nil {
 			return s, err
 		}
@@ -127,7 +127,7 @@ func Read(ctx context.Context, h host.Reader, ih inventory.Host) (State, error) 
 
 // RootDir returns the directory in which a node's kubelet keeps its pods' volumes.
 func RootDir(ctx context.Context, h host.Reader, ih inventory.Host) (string, error) {
-	text, err := readIfThere(ctx, h, File)
+	text, err := hostio.ReadOptional(ctx, h, File)
 	return append(parse(ih, string(text)).have.values("root-dir"), "/var/lib/kubelet")[0], err
 }
 
@@ -135,14 +135,6 @@ func RootDir(ctx context.Context, h host.Reader, ih inventory.Host) (string, err
 var records = map[inventory.Role][]string{
 	inventory.RoleControlPlane: {layout.SettingsFile, kubehost.InitConfig},
 	inventory.RoleWorker:       {kubehost.JoinConfig},
-}
-
-func readIfThere(ctx context.Context, h host.Reader, name string) ([]byte, error) {
-	text, err := h.ReadFile(ctx, name)
-	if errors.Is(err, fs.ErrNotExist) {
-		return nil, nil
-	}
-	return text, err
 }
 
 func parse(ih inventory.Host, file string) State {

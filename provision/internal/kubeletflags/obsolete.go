@@ -6,6 +6,7 @@ import (
 	"regexp"
 
 	"github.com/ha-install/ha-install/provision/host"
+	"github.com/ha-install/ha-install/provision/internal/hostio"
 )
 
 // obsolete is a flag that kubeadm wrote up to 1.34. It has no effect, and from 1.35 on the kubelet refuses it.
@@ -13,7 +14,7 @@ var obsolete = regexp.MustCompile(`--pod-infra-container-image=[^\s"]* ?`)
 
 // DropObsolete prepares a worker that skips minors. Only kubeadm 1.35 removes that flag by itself.
 func DropObsolete(ctx context.Context, h host.Host) error {
-	text, err := readIfThere(ctx, h, File)
+	text, err := hostio.ReadOptional(ctx, h, File)
 	if err != nil || !obsolete.Match(text) {
 		return err
 	}

@@ -8,6 +8,7 @@ import (
 
 	"github.com/ha-install/ha-install/inventory"
 	"github.com/ha-install/ha-install/provision/host"
+	"github.com/ha-install/ha-install/provision/internal/hostio"
 )
 
 const registerWithTaints = "register-with-taints"
@@ -30,7 +31,7 @@ func (f FirstTaints) edit(ctx context.Context, h host.Host, change func(file str
 	if !f.applies() {
 		return nil
 	}
-	text, err := readIfThere(ctx, h, File)
+	text, err := hostio.ReadOptional(ctx, h, File)
 	if err != nil {
 		return err
 	}

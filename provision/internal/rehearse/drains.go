@@ -16,6 +16,7 @@ import (
 
 	"github.com/ha-install/ha-install/provision/cordon"
 	"github.com/ha-install/ha-install/provision/failure"
+	"github.com/ha-install/ha-install/provision/internal/parallel"
 	"github.com/ha-install/ha-install/provision/internal/workload"
 	"github.com/ha-install/ha-install/provision/kube"
 )
@@ -26,7 +27,7 @@ func (r *rehearsal) drains(ctx context.Context) (found findings, err error) {
 		pods      []corev1.Pod
 		unmanaged []kube.BlockedPod
 	}
-	contents, err := each(r.Drains, func(node string) (c content, err error) {
+	contents, err := parallel.Try(requestsAtOnce, r.Drains, func(node string) (c content, err error) {
 		c.pods, c.unmanaged, err = r.client.PodsToEvict(ctx, node)
 		return c, err
 	})
@@ -58,7 +59,7 @@ func (r *rehearsal) drains(ctx context.Context) (found findings, err error) {
 	if r.ForGood {
 		trials = append(trials, trialsOf(serving, r.findLocalVolumes)...)
 	}
-	more, err := each(trials, func(try func(context.Context) (findings, error)) (findings, error) { return try(ctx) })
+	more, err := parallel.Try(requestsAtOnce, trials, func(try func(context.Context) (findings, error)) (findings, error) { return try(ctx) })
 	return append(found, slices.Concat(more...)...), err
 }
 

@@ -11,6 +11,7 @@ import (
 	"github.com/ha-install/ha-install/inventory"
 	"github.com/ha-install/ha-install/provision/failure"
 	"github.com/ha-install/ha-install/provision/gate"
+	"github.com/ha-install/ha-install/provision/internal/parallel"
 	"github.com/ha-install/ha-install/provision/kube"
 	"github.com/ha-install/ha-install/provision/quorum"
 	"github.com/ha-install/ha-install/provision/system"
@@ -40,7 +41,7 @@ func (r *rehearsal) resumes() bool {
 // kubelet. A host that does not answer is judged by its Node alone.
 func (r *rehearsal) stoppedKubelets(ctx context.Context) map[string]bool {
 	hosts := r.session.Connected(r.session.Cluster.Nodes())
-	down, _ := each(hosts, func(ih inventory.Host) (bool, error) {
+	down, _ := parallel.Try(requestsAtOnce, hosts, func(ih inventory.Host) (bool, error) {
 		active, err := system.UnitActive(ctx, r.session.On(ih.Name), "kubelet")
 		return err == nil && !active, err
 	})

@@ -3,7 +3,6 @@
 package rehearse
 
 import (
-	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -15,6 +14,7 @@ import (
 
 	"github.com/ha-install/ha-install/provision/cordon"
 	"github.com/ha-install/ha-install/provision/etcd"
+	"github.com/ha-install/ha-install/provision/internal/parallel"
 	"github.com/ha-install/ha-install/provision/kube"
 	"github.com/ha-install/ha-install/provision/phase"
 	"github.com/ha-install/ha-install/provision/session"
@@ -166,7 +166,7 @@ func ask(ctx context.Context, s *session.Session, w Work) findings {
 
 // askAll asks all questions at once. The findings keep their order.
 func askAll(ctx context.Context, questions []question) findings {
-	found, _ := each(questions, func(q question) (findings, error) {
+	found, _ := parallel.Try(requestsAtOnce, questions, func(q question) (findings, error) {
 		found, err := q.ask(ctx)
 		if err != nil {
 			found = append(found, unanswered(q, err))
@@ -181,20 +181,4 @@ func unanswered(q question, err error) finding {
 	f := refuseIf(q.needed, err, err.Error())
 	f.mayPass = true
 	return f
-}
-
-// each calls f on the items in parallel. It returns the results in their order, and the first error.
-func each[T, R any](items []T, f func(T) (R, error)) ([]R, error) {
-	results, errs := make([]R, len(items)), make([]error, len(items))
-	slots := make(chan struct{}, requestsAtOnce)
-	var group sync.WaitGroup
-	for i, item := range items {
-		slots <- struct{}{}
-		group.Go(func() {
-			results[i], errs[i] = f(item)
-			<-slots
-		})
-	}
-	group.Wait()
-	return results, cmp.Or(errs...)
 }

@@ -12,6 +12,7 @@ import (
 
 	"github.com/ha-install/ha-install/provision/failure"
 	"github.com/ha-install/ha-install/provision/internal/admission"
+	"github.com/ha-install/ha-install/provision/internal/parallel"
 	"github.com/ha-install/ha-install/provision/internal/workload"
 	"github.com/ha-install/ha-install/provision/layout"
 )
@@ -36,7 +37,7 @@ func (r *rehearsal) writes(ctx context.Context) (findings, error) {
 	for _, set := range r.Daemons {
 		trials = append(trials, func() (findings, error) { return r.tryRollout(ctx, set) })
 	}
-	found, err := each(trials, func(try func() (findings, error)) (findings, error) { return try() })
+	found, err := parallel.Try(requestsAtOnce, trials, func(try func() (findings, error)) (findings, error) { return try() })
 	return slices.Concat(found...), err
 }
 
@@ -91,7 +92,7 @@ func (r *rehearsal) webhooks(ctx context.Context) (findings, error) {
 	if err != nil {
 		return nil, err
 	}
-	return each(hooks, func(w admission.Webhook) (finding, error) {
+	return parallel.Try(requestsAtOnce, hooks, func(w admission.Webhook) (finding, error) {
 		if w.Why != "" {
 			return finding{warning: w.String() + ". Run: " + w.Fix()}, nil
 		}

@@ -11,12 +11,14 @@ import (
 	"github.com/ha-install/ha-install/provision/controlplane"
 	"github.com/ha-install/ha-install/provision/host"
 	"github.com/ha-install/ha-install/provision/hostfiles"
+	"github.com/ha-install/ha-install/provision/internal/hostio"
 	"github.com/ha-install/ha-install/provision/internal/keyring"
 	"github.com/ha-install/ha-install/provision/kubehost"
 	"github.com/ha-install/ha-install/provision/node"
 	"github.com/ha-install/ha-install/provision/phase"
 	"github.com/ha-install/ha-install/provision/pki"
 	"github.com/ha-install/ha-install/provision/session"
+	"github.com/ha-install/ha-install/provision/system"
 )
 
 // CatchUp gives every master the records of unfinished work, which would otherwise go with the last one
@@ -87,4 +89,20 @@ func OutsideWorkers(ctx context.Context, s *session.Session) (names []string) {
 		return len(seen) == 0, err
 	})
 	return names
+}
+
+// Record gives every master a record of unfinished work.
+func Record[T any](ctx context.Context, s *session.Session, path string, record T) error {
+	return s.Each(ctx, s.Cluster.ControlPlanes(), func(ctx context.Context, _ inventory.Host, h host.Host) error {
+		return hostio.WriteJSON(ctx, h, path, 0o600, record)
+	})
+}
+
+// Forget returns the Do that removes such a record.
+func Forget(s *session.Session, path string) func(context.Context) error {
+	return func(ctx context.Context) error {
+		return s.Each(ctx, s.Cluster.ControlPlanes(), func(ctx context.Context, _ inventory.Host, h host.Host) error {
+			return system.RunAll(ctx, h, []string{"rm", "-f", path})
+		})
+	}
 }

@@ -18,6 +18,7 @@ import (
 	"github.com/ha-install/ha-install/inventory/strictyaml"
 	"github.com/ha-install/ha-install/provision/failure"
 	"github.com/ha-install/ha-install/provision/host"
+	"github.com/ha-install/ha-install/provision/internal/hostio"
 	"github.com/ha-install/ha-install/provision/layout"
 	"github.com/ha-install/ha-install/provision/session"
 	"github.com/ha-install/ha-install/templates"
@@ -80,11 +81,8 @@ func survey(ctx context.Context, s *session.Session) (wanted wish, running []mas
 	}
 	var mu sync.Mutex
 	err = s.Each(ctx, s.Connected(s.Cluster.ControlPlanes()), func(ctx context.Context, ih inventory.Host, h host.Host) error {
-		manifest, err := h.ReadFile(ctx, layout.APIServerManifest)
-		if errors.Is(err, fs.ErrNotExist) {
-			return nil
-		}
-		if err != nil {
+		manifest, err := hostio.ReadOptional(ctx, h, layout.APIServerManifest)
+		if manifest == nil {
 			return err
 		}
 		m := master{name: ih.Name}

@@ -15,10 +15,11 @@ import (
 	"sync"
 	"time"
 
-	certutil "k8s.io/client-go/util/cert"
-
 	"github.com/ha-install/ha-install/inventory"
+	"github.com/ha-install/ha-install/provision/failure"
 	"github.com/ha-install/ha-install/provision/host"
+	"github.com/ha-install/ha-install/provision/internal/hostio"
+	"github.com/ha-install/ha-install/provision/internal/parallel"
 	"github.com/ha-install/ha-install/provision/kube"
 	"github.com/ha-install/ha-install/provision/layout"
 	"github.com/ha-install/ha-install/provision/phase"
@@ -102,14 +103,11 @@ func (m Master) Age(component string) (age time.Duration) {
 
 // Probe sends the manifests' startup and readiness probes through d, all at once.
 func (m Master) Probe(ctx context.Context, d kube.Dialer) error {
-	errs := make([]error, len(inventory.StaticPods))
-	var wg sync.WaitGroup
-	for i, component := range inventory.StaticPods {
+	errs := parallel.Map(inventory.StaticPods, func(component string) error {
 		pod := m.Manifests[component].Pod
 		pod.Name, pod.Status.PodIP = component+"-"+m.host.Name, m.host.IP().String()
-		wg.Go(func() { errs[i] = kube.ProbePod(ctx, d, &pod) })
-	}
-	wg.Wait()
+		return kube.ProbePod(ctx, d, &pod)
+	})
 	return errors.Join(errs...)
 }
 
@@ -191,19 +189,15 @@ func (m Master) otherCertificate(ctx context.Context, h host.Reader) ([]string, 
 		return nil, nil
 	}
 	file := files[len(files)-1]
-	data, err := h.ReadFile(ctx, file)
+	stored, err := hostio.ReadCertificate(ctx, h, file)
 	if err != nil {
-		return nil, err
-	}
-	stored, err := certutil.ParseCertsPEM(data)
-	if err != nil {
-		return nil, fmt.Errorf("%s: %s: %w", m.host.Name, file, err)
+		return nil, failure.OnHost(m.host.Name, err)
 	}
 	served, err := servedCertificate(ctx, h, m.host.IP().String())
-	if err != nil || bytes.Equal(served.Raw, stored[0].Raw) {
+	if err != nil || bytes.Equal(served.Raw, stored.Raw) {
 		return nil, err
 	}
-	return []string{fmt.Sprintf("%s presents the certificate %x, and %s has %x", apiServer, served.SerialNumber, file, stored[0].SerialNumber)}, nil
+	return []string{fmt.Sprintf("%s presents the certificate %x, and %s has %x", apiServer, served.SerialNumber, file, stored.SerialNumber)}, nil
 }
 
 // mountedInPlace reports whether a file has the same path on the host as in the container.

@@ -8,11 +8,11 @@ import (
 	"strings"
 	"time"
 
-	"golang.org/x/sync/errgroup"
 	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
 
+	"github.com/ha-install/ha-install/provision/internal/parallel"
 	"github.com/ha-install/ha-install/provision/internal/podstate"
 	"github.com/ha-install/ha-install/provision/kube"
 )
@@ -50,18 +50,13 @@ func Lagging(ctx context.Context, client *kube.Client, levels []Level) ([]Lag, e
 	if err != nil {
 		return nil, err
 	}
-	lags := make([]Lag, len(levels))
-	var group errgroup.Group
-	group.SetLimit(requestsAtOnce)
-	for i, l := range levels {
+	lags, err := parallel.Try(requestsAtOnce, levels, func(l Level) (Lag, error) {
 		if pods := owned[l.Controller]; countReady(pods) < l.Ready {
-			group.Go(func() (err error) {
-				lags[i], err = examine(ctx, client, l, pods)
-				return err
-			})
+			return examine(ctx, client, l, pods)
 		}
-	}
-	if err := group.Wait(); err != nil {
+		return Lag{}, nil
+	})
+	if err != nil {
 		return nil, err
 	}
 	return slices.DeleteFunc(lags, func(l Lag) bool { return l.Ready >= l.Wanted }), nil

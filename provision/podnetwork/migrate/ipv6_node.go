@@ -17,6 +17,7 @@ import (
 	"github.com/ha-install/ha-install/provision/controlplane"
 	"github.com/ha-install/ha-install/provision/gate"
 	"github.com/ha-install/ha-install/provision/host"
+	"github.com/ha-install/ha-install/provision/internal/hostio"
 	"github.com/ha-install/ha-install/provision/internal/kubeletflags"
 	"github.com/ha-install/ha-install/provision/internal/repoint"
 	"github.com/ha-install/ha-install/provision/kube"
@@ -60,11 +61,7 @@ func (t turn) saveNode(ctx context.Context) error {
 	if seen, err := t.host.Stat(ctx, layout.SavedNodeFile); err != nil || len(seen) > 0 && len(n.Spec.PodCIDRs) > 1 {
 		return err
 	}
-	content, err := json.Marshal(n)
-	if err == nil {
-		_, err = t.host.Upload(ctx, host.File{Path: layout.SavedNodeFile, Mode: 0o600, Content: content})
-	}
-	return err
+	return hostio.WriteJSON(ctx, t.host, layout.SavedNodeFile, 0o600, n)
 }
 
 // replaceNode exists because a Node's subnets cannot change. It makes the new Node itself: one that the

@@ -5,7 +5,6 @@ import (
 	"net/netip"
 	"slices"
 	"strings"
-	"sync"
 
 	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
@@ -14,7 +13,7 @@ import (
 	"github.com/ha-install/ha-install/provision/controlplane"
 	"github.com/ha-install/ha-install/provision/etcd"
 	"github.com/ha-install/ha-install/provision/failure"
-	"github.com/ha-install/ha-install/provision/host"
+	"github.com/ha-install/ha-install/provision/internal/hostio"
 	"github.com/ha-install/ha-install/provision/internal/repoint"
 	"github.com/ha-install/ha-install/provision/internal/unlisted"
 	"github.com/ha-install/ha-install/provision/kube"
@@ -23,6 +22,7 @@ import (
 	"github.com/ha-install/ha-install/provision/phase"
 	"github.com/ha-install/ha-install/provision/podnetwork"
 	"github.com/ha-install/ha-install/provision/quorum"
+	"github.com/ha-install/ha-install/provision/session"
 	"github.com/ha-install/ha-install/templates/kubeadm"
 )
 
@@ -115,18 +115,12 @@ func refuseOtherServices(ctx context.Context, client *kube.Client, n inventory.N
 
 // readNodes orders the workers before the masters, and an interrupted turn before all.
 func (a *addition) readNodes(ctx context.Context, nodes []corev1.Node) error {
-	var saved sync.Map
-	if err := a.Each(ctx, a.Cluster.Nodes(), func(ctx context.Context, ih inventory.Host, h host.Host) error {
-		seen, err := h.Stat(ctx, layout.SavedNodeFile)
-		if len(seen) > 0 {
-			saved.Store(ih.Name, nil)
-		}
-		return err
-	}); err != nil {
+	saved, err := session.Gather(ctx, a.Session, a.Cluster.Nodes(), hostio.Has(layout.SavedNodeFile))
+	if err != nil {
 		return err
 	}
 	for _, ih := range slices.Concat(a.Cluster.Workers(), a.Cluster.ControlPlanes()) {
-		_, inTurn := saved.Load(ih.Name)
+		inTurn := saved[ih.Name]
 		switch i := slices.IndexFunc(nodes, func(n corev1.Node) bool { return n.Name == ih.Name }); {
 		case inTurn && (i < 0 || nodes[i].DeletionTimestamp != nil):
 			a.missing = append(a.missing, ih)

@@ -12,6 +12,7 @@ import (
 	"github.com/ha-install/ha-install/inventory"
 	"github.com/ha-install/ha-install/provision/certs"
 	"github.com/ha-install/ha-install/provision/host"
+	"github.com/ha-install/ha-install/provision/internal/hostio"
 	"github.com/ha-install/ha-install/provision/internal/kubeletflags"
 	"github.com/ha-install/ha-install/provision/internal/repoint"
 	"github.com/ha-install/ha-install/provision/kubehost"
@@ -52,7 +53,7 @@ func (c *change) editing(name string, ih inventory.Host, paths []string, edit fu
 			if err != nil {
 				return nil, err
 			}
-			files, err := readFiles(ctx, h, slices.Collect(maps.Keys(there))...)
+			files, err := hostio.ReadAll(ctx, h, slices.Collect(maps.Keys(there))...)
 			for _, path := range slices.Sorted(maps.Keys(files)) {
 				edited, err := edit(path, files[path])
 				if err != nil {

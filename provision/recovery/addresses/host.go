@@ -2,14 +2,11 @@ package addresses
 
 import (
 	"context"
-	"errors"
-	"io/fs"
 	"net/netip"
 	"path"
 	"regexp"
 	"slices"
 	"strings"
-	"sync"
 
 	certutil "k8s.io/client-go/util/cert"
 
@@ -19,6 +16,7 @@ import (
 	"github.com/ha-install/ha-install/provision/hostfiles"
 	"github.com/ha-install/ha-install/provision/internal/gatekeeper"
 	"github.com/ha-install/ha-install/provision/internal/hold"
+	"github.com/ha-install/ha-install/provision/internal/hostio"
 	"github.com/ha-install/ha-install/provision/internal/kubeletflags"
 	"github.com/ha-install/ha-install/provision/layout"
 	"github.com/ha-install/ha-install/provision/system"
@@ -61,27 +59,8 @@ var (
 
 func parked(manifest string) string { return path.Join(layout.ParkedManifestDir, path.Base(manifest)) }
 
-// readFiles leaves out those that are missing.
-func readFiles(ctx context.Context, h host.Reader, paths ...string) (map[string][]byte, error) {
-	contents, errs := make([][]byte, len(paths)), make([]error, len(paths))
-	var reads sync.WaitGroup
-	for i, p := range paths {
-		reads.Go(func() { contents[i], errs[i] = h.ReadFile(ctx, p) })
-	}
-	reads.Wait()
-	files := map[string][]byte{}
-	for i, p := range paths {
-		if errs[i] == nil {
-			files[p] = contents[i]
-		} else if !errors.Is(errs[i], fs.ErrNotExist) {
-			return nil, errs[i]
-		}
-	}
-	return files, nil
-}
-
 func readHost(ctx context.Context, ih inventory.Host, h host.Reader, recorded []netip.Addr) (movedHost, error) {
-	files, err := readFiles(ctx, h, append([]string{certs.KubeletClient, gatekeeper.HoldFile(hold.Kubelet)}, holders...)...)
+	files, err := hostio.ReadAll(ctx, h, append([]string{certs.KubeletClient, gatekeeper.HoldFile(hold.Kubelet)}, holders...)...)
 	if err != nil {
 		return movedHost{}, err
 	}

@@ -22,6 +22,7 @@ import (
 	"github.com/ha-install/ha-install/provision/host"
 	"github.com/ha-install/ha-install/provision/internal/applied"
 	"github.com/ha-install/ha-install/provision/internal/gatekeeper"
+	"github.com/ha-install/ha-install/provision/internal/hostio"
 	"github.com/ha-install/ha-install/provision/kube"
 	"github.com/ha-install/ha-install/provision/layout"
 	"github.com/ha-install/ha-install/provision/node"
@@ -81,7 +82,7 @@ func (c *change) refuseCopy(ctx context.Context, h movedHost) error {
 		return nil
 	}
 	servers := map[string]string{certs.KubeletServer: layout.KubeletPort, etcdServerCertificate: "2379"}
-	files, err := readFiles(ctx, c.On(h.Name), slices.Collect(maps.Keys(servers))...)
+	files, err := hostio.ReadAll(ctx, c.On(h.Name), slices.Collect(maps.Keys(servers))...)
 	if err != nil {
 		return err
 	}

@@ -18,6 +18,7 @@ import (
 	"github.com/ha-install/ha-install/inventory"
 	"github.com/ha-install/ha-install/provision/host"
 	"github.com/ha-install/ha-install/provision/internal/gatekeeper"
+	"github.com/ha-install/ha-install/provision/internal/hostio"
 	"github.com/ha-install/ha-install/provision/layout"
 	"github.com/ha-install/ha-install/provision/phase"
 	"github.com/ha-install/ha-install/provision/session"
@@ -82,7 +83,7 @@ func (c *change) mentionsFormer(text []byte) bool {
 func (c *change) leftovers(ctx context.Context, withAPI bool) (text string) {
 	var found []string
 	all, err := session.Gather(ctx, c.Session, c.Cluster.Spec.Hosts, func(ctx context.Context, _ inventory.Host, h host.Host) (map[string][]byte, error) {
-		return readFiles(ctx, h, usersFiles...)
+		return hostio.ReadAll(ctx, h, usersFiles...)
 	})
 	for _, file := range usersFiles {
 		if on := slices.DeleteFunc(slices.Sorted(maps.Keys(all)), func(name string) bool { return !c.mentionsFormer(all[name][file]) }); len(on) > 0 {

@@ -2,7 +2,6 @@ package addresses
 
 import (
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"net/netip"
@@ -15,9 +14,9 @@ import (
 	"github.com/ha-install/ha-install/inventory"
 	"github.com/ha-install/ha-install/provision/balancer"
 	"github.com/ha-install/ha-install/provision/etcd"
-	"github.com/ha-install/ha-install/provision/host"
 	"github.com/ha-install/ha-install/provision/internal/gatekeeper"
 	"github.com/ha-install/ha-install/provision/internal/hold"
+	"github.com/ha-install/ha-install/provision/internal/rejoin"
 	"github.com/ha-install/ha-install/provision/internal/repoint"
 	"github.com/ha-install/ha-install/provision/internal/workload"
 	"github.com/ha-install/ha-install/provision/kube"
@@ -27,7 +26,6 @@ import (
 	"github.com/ha-install/ha-install/provision/podnetwork"
 	"github.com/ha-install/ha-install/provision/session"
 	"github.com/ha-install/ha-install/provision/state"
-	"github.com/ha-install/ha-install/provision/system"
 	"github.com/ha-install/ha-install/templates/timing"
 )
 
@@ -39,14 +37,7 @@ func (c *change) record() phase.Phase {
 	return phase.Phase{
 		Name: "record", Explain: phase.Explains(phase.Change{Kind: phase.ChangeFile, Name: gatekeeper.AddressChangeFile, Text: "has the old addresses, so that the same command resumes"}),
 		Do: func(ctx context.Context) error {
-			content, err := json.Marshal(r)
-			if err != nil {
-				return err
-			}
-			return c.Each(ctx, c.Cluster.ControlPlanes(), func(ctx context.Context, _ inventory.Host, h host.Host) error {
-				_, err := h.Upload(ctx, host.File{Path: gatekeeper.AddressChangeFile, Mode: 0o600, Content: content})
-				return err
-			})
+			return rejoin.Record(ctx, c.Session, gatekeeper.AddressChangeFile, r)
 		},
 	}
 }
@@ -54,11 +45,7 @@ func (c *change) record() phase.Phase {
 func (c *change) forget() phase.Phase {
 	return phase.Phase{
 		Name: "tidy", Explain: phase.Explains(phase.Change{Kind: phase.ChangeClean, Name: gatekeeper.AddressChangeFile}),
-		Do: func(ctx context.Context) error {
-			return c.whole.Each(ctx, c.Cluster.ControlPlanes(), func(ctx context.Context, _ inventory.Host, h host.Host) error {
-				return system.RunAll(ctx, h, []string{"rm", "-f", gatekeeper.AddressChangeFile})
-			})
-		},
+		Do: rejoin.Forget(c.whole, gatekeeper.AddressChangeFile),
 	}
 }
 

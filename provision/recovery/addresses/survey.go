@@ -16,6 +16,7 @@ import (
 	"github.com/ha-install/ha-install/provision/failure"
 	"github.com/ha-install/ha-install/provision/host"
 	"github.com/ha-install/ha-install/provision/internal/gatekeeper"
+	"github.com/ha-install/ha-install/provision/internal/hostio"
 	"github.com/ha-install/ha-install/provision/node"
 	"github.com/ha-install/ha-install/provision/phase"
 	"github.com/ha-install/ha-install/provision/quorum"
@@ -43,7 +44,7 @@ type record struct {
 
 func (c *change) readRecord(ctx context.Context) (map[string][]netip.Addr, error) {
 	all, err := session.Gather(ctx, c.Session, c.Cluster.ControlPlanes(), func(ctx context.Context, _ inventory.Host, h host.Host) (r record, _ error) {
-		files, err := readFiles(ctx, h, gatekeeper.AddressChangeFile)
+		files, err := hostio.ReadAll(ctx, h, gatekeeper.AddressChangeFile)
 		_ = json.Unmarshal(files[gatekeeper.AddressChangeFile], &r) // the other masters stand in for a damaged one
 		return r, err
 	})
