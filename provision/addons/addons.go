@@ -16,6 +16,7 @@ import (
 
 	"github.com/ha-install/ha-install/provision/addonsource"
 	"github.com/ha-install/ha-install/provision/internal/netplugin"
+	"github.com/ha-install/ha-install/provision/internal/steps"
 	"github.com/ha-install/ha-install/provision/node"
 	"github.com/ha-install/ha-install/provision/phase"
 	"github.com/ha-install/ha-install/templates/timing"
@@ -97,10 +98,8 @@ func (r *run) install(a *addonsource.Source) phase.Phase {
 			changes, err := r.explainInstall(ctx, a, change)
 			return append(changes, o.installs[a.Name].explainLosses()...), err
 		},
-		After: []string{"init"},
-		Foresee: func(context.Context, []string) (phase.State, []phase.Change, error) {
-			return phase.ToChange, []phase.Change{change}, nil
-		},
+		After:   []string{"init"},
+		Foresee: steps.Foresees(phase.ToChange, change),
 	}
 }
 

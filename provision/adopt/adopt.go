@@ -11,12 +11,13 @@ import (
 
 	"github.com/ha-install/ha-install/inventory"
 	"github.com/ha-install/ha-install/provision/bundle"
-	"github.com/ha-install/ha-install/provision/controlplane"
 	"github.com/ha-install/ha-install/provision/failure"
 	"github.com/ha-install/ha-install/provision/gate"
 	"github.com/ha-install/ha-install/provision/host"
-	"github.com/ha-install/ha-install/provision/hostfiles"
 	"github.com/ha-install/ha-install/provision/inputs"
+	"github.com/ha-install/ha-install/provision/internal/hostio"
+	"github.com/ha-install/ha-install/provision/internal/keep"
+	"github.com/ha-install/ha-install/provision/internal/rejoin"
 	"github.com/ha-install/ha-install/provision/layout"
 	"github.com/ha-install/ha-install/provision/node"
 	"github.com/ha-install/ha-install/provision/phase"
@@ -24,7 +25,6 @@ import (
 	"github.com/ha-install/ha-install/provision/session"
 	"github.com/ha-install/ha-install/provision/snapshot"
 	"github.com/ha-install/ha-install/provision/state"
-	"github.com/ha-install/ha-install/provision/system"
 	"github.com/ha-install/ha-install/templates"
 	"github.com/ha-install/ha-install/templates/kubeadm"
 )
@@ -124,31 +124,16 @@ func (a *adoption) ready() phase.Phase {
 }
 
 func (a *adoption) takeBackup() phase.Phase {
-	return phase.Phase{
-		Name: "backup",
-		Done: func(context.Context) (bool, error) { return len(a.unmarked(inventory.RoleControlPlane)) == 0, nil },
-		Do: func(ctx context.Context) error {
-			_, err := snapshot.TakeInPhase(ctx, a.Session, a.backup)
-			return err
-		},
-		Explain: func(context.Context) ([]phase.Change, error) { return snapshot.Explain(a.backup), nil },
-	}
+	return keep.Backup(a.Session, a.backup, func(context.Context) (bool, error) { return len(a.unmarked(inventory.RoleControlPlane)) == 0, nil })
 }
 
 func (a *adoption) copyKubernetesDir(ih inventory.Host) phase.Phase {
-	return phase.Phase{
-		Name: "keep", Host: ih.Name,
-		Done: func(ctx context.Context) (bool, error) {
-			missing, err := hostfiles.Missing(ctx, a.hosts[ih.Name].conn, []string{copyDir + "/admin.conf"})
-			return len(missing) == 0, err
-		},
-		Do: func(ctx context.Context) error {
-			return system.RunAll(ctx, a.hosts[ih.Name].conn, []string{"sh", "-c", controlplane.CopyDirScript, "sh", templates.KubernetesDir, copyDir})
-		},
-		Explain: func(context.Context) ([]phase.Change, error) {
-			return []phase.Change{{Kind: phase.ChangeFile, Name: copyDir, New: true, Withheld: phase.WithheldSecret, Text: "a copy of " + templates.KubernetesDir}}, nil
-		},
+	p := keep.KubernetesDir(a.On(ih.Name), copyDir)
+	p.Done = func(ctx context.Context) (bool, error) {
+		return hostio.Exists(ctx, a.On(ih.Name), copyDir+"/admin.conf")
 	}
+	p.Explain = phase.Explains(phase.Change{Kind: phase.ChangeFile, Name: copyDir, New: true, Withheld: phase.WithheldSecret, Text: "a copy of " + templates.KubernetesDir})
+	return p
 }
 
 // installTools gives a master the programs that a restore needs.
@@ -192,33 +177,16 @@ func (a *adoption) markOwned(ih inventory.Host) phase.Phase {
 
 // write is a phase that puts files on a host.
 func (a *adoption) write(name string, ih inventory.Host, purpose string, files func(context.Context) ([]host.File, error)) phase.Phase {
-	h := a.hosts[ih.Name].conn
-	differing := func(ctx context.Context) ([]string, error) {
-		wanted, err := files(ctx)
-		if err != nil || len(wanted) == 0 {
-			return nil, err
-		}
-		return hostfiles.Differing(ctx, h, wanted)
-	}
-	return phase.Phase{
-		Name: name, Host: ih.Name,
-		Done: func(ctx context.Context) (bool, error) {
-			paths, err := differing(ctx)
-			return len(paths) == 0, err
-		},
-		Do: func(ctx context.Context) error {
+	return a.FileStep(name, ih, session.Files{
+		Due: func(ctx context.Context, h host.Host) ([]host.File, error) {
 			wanted, err := files(ctx)
-			if err == nil {
-				_, err = host.UploadAll(ctx, h, wanted)
+			if err != nil || len(wanted) == 0 {
+				return nil, err
 			}
-			return err
+			return rejoin.Differing(ctx, h, wanted)
 		},
-		Explain: func(ctx context.Context) (changes []phase.Change, err error) {
-			paths, err := differing(ctx)
-			for _, p := range paths {
-				changes = append(changes, phase.Change{Kind: phase.ChangeFile, Name: p, New: true, Text: purpose})
-			}
-			return changes, err
+		Explain: func(f host.File) phase.Change {
+			return phase.Change{Kind: phase.ChangeFile, Name: f.Path, New: true, Text: purpose}
 		},
-	}
+	})
 }

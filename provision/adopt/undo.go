@@ -14,6 +14,7 @@ import (
 	"github.com/ha-install/ha-install/provision/host"
 	"github.com/ha-install/ha-install/provision/hostfiles"
 	"github.com/ha-install/ha-install/provision/internal/applied"
+	"github.com/ha-install/ha-install/provision/internal/steps"
 	"github.com/ha-install/ha-install/provision/layout"
 	"github.com/ha-install/ha-install/provision/phase"
 	"github.com/ha-install/ha-install/provision/session"
@@ -70,30 +71,15 @@ func requireUnchanged(ctx context.Context, s *session.Session) error {
 }
 
 func release(s *session.Session, ih inventory.Host) phase.Phase {
-	left := func(ctx context.Context) (host.Host, []string, error) {
-		h := s.On(ih.Name)
-		missing, err := hostfiles.Missing(ctx, h, written)
-		return h, slices.DeleteFunc(slices.Clone(written), func(p string) bool { return slices.Contains(missing, p) }), err
-	}
-	return phase.Phase{
-		Name: "release", Host: ih.Name,
-		Done: func(ctx context.Context) (bool, error) {
-			_, paths, err := left(ctx)
-			return len(paths) == 0, err
+	h := s.On(ih.Name)
+	return steps.Over(phase.Phase{Name: "release", Host: ih.Name}, steps.Items[string]{
+		Due: func(ctx context.Context) ([]string, error) {
+			missing, err := hostfiles.Missing(ctx, h, written)
+			return slices.DeleteFunc(slices.Clone(written), func(p string) bool { return slices.Contains(missing, p) }), err
 		},
-		Do: func(ctx context.Context) error {
-			h, paths, err := left(ctx)
-			if err != nil {
-				return err
-			}
+		Do: func(ctx context.Context, paths []string) error {
 			return system.RunAll(ctx, h, append([]string{"rm", "-rf"}, paths...))
 		},
-		Explain: func(ctx context.Context) (changes []phase.Change, err error) {
-			_, paths, err := left(ctx)
-			for _, p := range paths {
-				changes = append(changes, phase.Change{Kind: phase.ChangeClean, Name: p})
-			}
-			return changes, err
-		},
-	}
+		Explain: func(path string) phase.Change { return phase.Change{Kind: phase.ChangeClean, Name: path} },
+	})
 }

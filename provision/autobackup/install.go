@@ -80,11 +80,9 @@ func removeBackupTimer(k *node.Kit, ih inventory.Host) phase.Phase {
 		Do: func(ctx context.Context) error {
 			return node.RemoveBackupSchedule(ctx, h)
 		},
-		Explain: func(context.Context) ([]phase.Change, error) {
-			return []phase.Change{{
-				Kind: phase.ChangeClean, Name: templates.BackupTimer,
-				Text: "stopped, disabled and removed, with the program that it runs and the keys of copies; backups stay in " + templates.BackupDir,
-			}}, nil
-		},
+		Explain: phase.Explains(phase.Change{
+			Kind: phase.ChangeClean, Name: templates.BackupTimer,
+			Text: "stopped, disabled and removed, with the program that it runs and the keys of copies; backups stay in " + templates.BackupDir,
+		}),
 	}
 }

@@ -13,6 +13,7 @@ import (
 	"github.com/ha-install/ha-install/provision/gate"
 	"github.com/ha-install/ha-install/provision/haproxy"
 	"github.com/ha-install/ha-install/provision/host"
+	"github.com/ha-install/ha-install/provision/internal/steps"
 	"github.com/ha-install/ha-install/provision/node"
 	"github.com/ha-install/ha-install/provision/phase"
 	"github.com/ha-install/ha-install/provision/session"
@@ -133,25 +134,15 @@ func ReadmitAfter(k *node.Kit, ih inventory.Host, draining ...string) phase.Phas
 func ReadmitAll(s *session.Session) phase.Phase {
 	p := ReadmitMasters(s, s.Cluster.ControlPlanes())
 	p.After = []string{"balancer", "join"}
-	p.Foresee = func(context.Context, []string) (phase.State, []phase.Change, error) {
-		return phase.AlreadyDone, nil, nil
-	}
+	p.Foresee = steps.Foresees(phase.AlreadyDone)
 	return p
 }
 
 // ReadmitMasters ends the drain of each given master once its API server stays ready.
 func ReadmitMasters(s *session.Session, masters []inventory.Host) phase.Phase {
-	return phase.Phase{
-		Name: "readmit",
-		Done: func(ctx context.Context) (bool, error) {
-			out, err := drainedMasters(ctx, s, masters)
-			return len(out) == 0, err
-		},
-		Do: func(ctx context.Context) error {
-			out, err := drainedMasters(ctx, s, masters)
-			if err != nil {
-				return err
-			}
+	return steps.Over(phase.Phase{Name: "readmit"}, steps.Items[inventory.Host]{
+		Due: func(ctx context.Context) ([]inventory.Host, error) { return drainedMasters(ctx, s, masters) },
+		Do: func(ctx context.Context, out []inventory.Host) error {
 			for _, ih := range out {
 				if err := awaitStableAPIServer(ctx, s, ih); err != nil {
 					return err
@@ -162,15 +153,8 @@ func ReadmitMasters(s *session.Session, masters []inventory.Host) phase.Phase {
 			}
 			return nil
 		},
-		Explain: func(ctx context.Context) ([]phase.Change, error) {
-			out, err := drainedMasters(ctx, s, masters)
-			var changes []phase.Change
-			for _, ih := range out {
-				changes = append(changes, explainReadmit(s, ih))
-			}
-			return changes, err
-		},
-	}
+		Explain: func(ih inventory.Host) phase.Change { return explainReadmit(s, ih) },
+	})
 }
 
 // balancerNames returns the balancers' names, separated by commas.

@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"github.com/ha-install/ha-install/inventory"
+	"github.com/ha-install/ha-install/provision/internal/steps"
 	"github.com/ha-install/ha-install/provision/node"
 	"github.com/ha-install/ha-install/provision/phase"
 	"github.com/ha-install/ha-install/provision/session"
@@ -38,10 +39,8 @@ func suspendKeepalived(s *session.Session, ih, holder inventory.Host) phase.Phas
 			return !up, err
 		},
 		Needs: []phase.Check{vipNotMovedTo(s, ih, holder)},
-		Do: func(ctx context.Context) error {
-			// Disabled, too: it must not announce the old ID again when the host reboots.
-			return system.RunAll(ctx, s.On(ih.Name), []string{"systemctl", "disable", "--now", "keepalived.service"})
-		},
+		// Disabled, too: it must not announce the old ID again when the host reboots.
+		Do: steps.Run(s.On(ih.Name), "systemctl", "disable", "--now", "keepalived.service"),
 		Explain: func(context.Context) ([]phase.Change, error) {
 			what := "router ID"
 			if s.Cluster.Former() != nil {

@@ -26,12 +26,10 @@ func Retire(s *session.Session, ih inventory.Host, after ...phase.Check) phase.P
 		Do: func(ctx context.Context) error {
 			return stopUnits(ctx, h)
 		},
-		Explain: func(context.Context) ([]phase.Change, error) {
-			return []phase.Change{{
-				Kind: phase.ChangeClean, Name: ih.Name,
-				Text: "its balancer: keepalived gives the VIP up and is disabled, as HAProxy is; their files are moved aside",
-			}}, nil
-		},
+		Explain: phase.Explains(phase.Change{
+			Kind: phase.ChangeClean, Name: ih.Name,
+			Text: "its balancer: keepalived gives the VIP up and is disabled, as HAProxy is; their files are moved aside",
+		}),
 	}
 }
 

@@ -9,6 +9,7 @@ import (
 
 	"github.com/ha-install/ha-install/provision/internal/fetch"
 	"github.com/ha-install/ha-install/provision/internal/parallel"
+	"github.com/ha-install/ha-install/provision/internal/steps"
 	"github.com/ha-install/ha-install/provision/kube"
 	"github.com/ha-install/ha-install/provision/phase"
 )
@@ -92,9 +93,7 @@ func (d *Drainer) AwaitAll() phase.Phase {
 			names, err := d.nodesWhere(ctx, owed)
 			return cmp.Or(err, d.forget(ctx, names...))
 		},
-		After: []string{"uncordon"},
-		Foresee: func(context.Context, []string) (phase.State, []phase.Change, error) {
-			return phase.ToChange, []phase.Change{change}, nil
-		},
+		After:   []string{"uncordon"},
+		Foresee: steps.Foresees(phase.ToChange, change),
 	}
 }

@@ -11,6 +11,7 @@ import (
 
 	"github.com/ha-install/ha-install/inventory"
 	"github.com/ha-install/ha-install/provision/gate"
+	"github.com/ha-install/ha-install/provision/internal/steps"
 	"github.com/ha-install/ha-install/provision/kube"
 	"github.com/ha-install/ha-install/provision/phase"
 	"github.com/ha-install/ha-install/provision/session"
@@ -160,10 +161,8 @@ func Uncordon(s *session.Session, ih inventory.Host, owner string) phase.Phase {
 		Gate:        []phase.Check{gate.NodeReady(s, ih)},
 		GateTimeout: timing.RestartTimeout,
 		After:       []string{"drain"},
-		Explain:     func(context.Context) ([]phase.Change, error) { return explainUncordon(ih), nil },
-		Foresee: func(context.Context, []string) (phase.State, []phase.Change, error) {
-			return phase.ToChange, explainUncordon(ih), nil
-		},
+		Explain:     phase.Explains(explainUncordon(ih)...),
+		Foresee:     steps.Foresees(phase.ToChange, explainUncordon(ih)...),
 	}
 }
 

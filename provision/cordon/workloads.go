@@ -16,6 +16,7 @@ import (
 	"k8s.io/apimachinery/pkg/types"
 
 	"github.com/ha-install/ha-install/provision/internal/fetch"
+	"github.com/ha-install/ha-install/provision/internal/steps"
 	"github.com/ha-install/ha-install/provision/internal/workload"
 	"github.com/ha-install/ha-install/provision/kube"
 	"github.com/ha-install/ha-install/provision/phase"
@@ -107,9 +108,7 @@ func (d *Drainer) AwaitWorkloads(name string) phase.Phase {
 		change.Text = "forgets the workloads that an earlier run evicted"
 	} else {
 		p.After = []string{"drain"}
-		p.Foresee = func(context.Context, []string) (phase.State, []phase.Change, error) {
-			return phase.ToChange, []phase.Change{change}, nil
-		}
+		p.Foresee = steps.Foresees(phase.ToChange, change)
 	}
 	p.Explain = phase.Explains(change)
 	return p

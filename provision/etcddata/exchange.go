@@ -95,12 +95,10 @@ func (r *Rebuild) Push(ih inventory.Host) phase.Phase {
 			_, err := h.Upload(ctx, file)
 			return err
 		},
-		Explain: func(context.Context) ([]phase.Change, error) {
-			return []phase.Change{{
-				Kind: phase.ChangeFile, Name: file.Path, Mode: "0600", Bytes: file.Size,
-				Withheld: phase.WithheldSecret,
-			}}, nil
-		},
+		Explain: phase.Explains(phase.Change{
+			Kind: phase.ChangeFile, Name: file.Path, Mode: "0600", Bytes: file.Size,
+			Withheld: phase.WithheldSecret,
+		}),
 	}
 }
 
@@ -137,12 +135,10 @@ func (r *Rebuild) Unpack(ih inventory.Host) phase.Phase {
 			}
 			return nil
 		})},
-		Explain: func(context.Context) ([]phase.Change, error) {
-			return []phase.Change{{
-				Kind: phase.ChangeRun, Name: "etcdutl",
-				Text: "makes the data of a new member beside those of now; nothing has stopped until then",
-			}}, nil
-		},
+		Explain: phase.Explains(phase.Change{
+			Kind: phase.ChangeRun, Name: "etcdutl",
+			Text: "makes the data of a new member beside those of now; nothing has stopped until then",
+		}),
 	}
 }
 
@@ -157,13 +153,11 @@ func (r *Rebuild) Stop(ih inventory.Host) phase.Phase {
 		},
 		Do:   func(ctx context.Context) error { return r.stopControlPlane(ctx, ih) },
 		Gate: []phase.Check{r.oldIsStopped(ih)},
-		Explain: func(context.Context) ([]phase.Change, error) {
-			return []phase.Change{{
-				Kind: phase.ChangeRun,
-				Name: "kubelet, API server, controller-manager, scheduler, etcd",
-				Text: "stopped, and kept from coming back; pods go on",
-			}}, nil
-		},
+		Explain: phase.Explains(phase.Change{
+			Kind: phase.ChangeRun,
+			Name: "kubelet, API server, controller-manager, scheduler, etcd",
+			Text: "stopped, and kept from coming back; pods go on",
+		}),
 	}
 }
 
@@ -201,12 +195,10 @@ func (r *Rebuild) SwapData(ih inventory.Host) phase.Phase {
 			return system.RunAll(ctx, h, []string{"sh", "-c", SwapDataScript, "sh", r.Note.Token})
 		},
 		Gate: []phase.Check{r.NewDataInPlace(ih)},
-		Explain: func(context.Context) ([]phase.Change, error) {
-			return []phase.Change{{
-				Kind: phase.ChangeFile, Name: layout.EtcdMemberDir,
-				Text: "those of now are moved aside, never deleted; the new ones take their place",
-			}}, nil
-		},
+		Explain: phase.Explains(phase.Change{
+			Kind: phase.ChangeFile, Name: layout.EtcdMemberDir,
+			Text: "those of now are moved aside, never deleted; the new ones take their place",
+		}),
 	}
 }
 

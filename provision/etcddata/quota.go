@@ -8,6 +8,7 @@ import (
 	"github.com/ha-install/ha-install/inventory"
 	"github.com/ha-install/ha-install/provision/controlplane"
 	"github.com/ha-install/ha-install/provision/gate"
+	"github.com/ha-install/ha-install/provision/internal/steps"
 	"github.com/ha-install/ha-install/provision/layout"
 	"github.com/ha-install/ha-install/provision/phase"
 	"github.com/ha-install/ha-install/provision/quorum"
@@ -47,16 +48,12 @@ func (r *Rebuild) ReclaimSpace() phase.Phase {
 			}
 			return DisarmAll(ctx, r.Session)
 		},
-		After: []string{"start-etcd"},
-		Foresee: func(context.Context, []string) (phase.State, []phase.Change, error) {
-			return phase.NotKnown, nil, nil
-		},
-		Explain: func(context.Context) ([]phase.Change, error) {
-			return []phase.Change{{
-				Kind: phase.ChangeRun, Name: "etcd's databases",
-				Text: "compacted, defragmented and their alarms taken back: they are at their quota",
-			}}, nil
-		},
+		After:   []string{"start-etcd"},
+		Foresee: steps.Foresees(phase.NotKnown),
+		Explain: phase.Explains(phase.Change{
+			Kind: phase.ChangeRun, Name: "etcd's databases",
+			Text: "compacted, defragmented and their alarms taken back: they are at their quota",
+		}),
 	}
 }
 

@@ -42,12 +42,10 @@ func (r *Rebuild) RecordStart(ih inventory.Host) phase.Phase {
 		Do: func(ctx context.Context) error {
 			return state.WriteRestoreNote(ctx, r.On(ih.Name), r.Note)
 		},
-		Explain: func(context.Context) ([]phase.Change, error) {
-			return []phase.Change{{
-				Kind: phase.ChangeFile, Name: layout.RestoreFile, Mode: "0600",
-				Text: "no other operation may run until the restore is done",
-			}}, nil
-		},
+		Explain: phase.Explains(phase.Change{
+			Kind: phase.ChangeFile, Name: layout.RestoreFile, Mode: "0600",
+			Text: "no other operation may run until the restore is done",
+		}),
 	}
 }
 
@@ -99,12 +97,10 @@ func (r *Rebuild) Finish(ih inventory.Host) phase.Phase {
 			done.Done = true
 			return state.WriteRestoreNote(ctx, h, done)
 		},
-		Explain: func(context.Context) ([]phase.Change, error) {
-			return []phase.Change{{
-				Kind: phase.ChangeFile, Name: layout.RestoreFile, Mode: "0600",
-				Text: "the restore is done",
-			}, {Kind: phase.ChangeClean, Name: layout.RestoreDir}}, nil
-		},
+		Explain: phase.Explains(phase.Change{
+			Kind: phase.ChangeFile, Name: layout.RestoreFile, Mode: "0600",
+			Text: "the restore is done",
+		}, phase.Change{Kind: phase.ChangeClean, Name: layout.RestoreDir}),
 	}
 }
 

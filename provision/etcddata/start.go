@@ -10,12 +10,12 @@ import (
 	"github.com/ha-install/ha-install/provision/controlplane"
 	"github.com/ha-install/ha-install/provision/gate"
 	"github.com/ha-install/ha-install/provision/internal/gatekeeper"
+	"github.com/ha-install/ha-install/provision/internal/steps"
 	"github.com/ha-install/ha-install/provision/kube"
 	"github.com/ha-install/ha-install/provision/kubehost"
 	"github.com/ha-install/ha-install/provision/layout"
 	"github.com/ha-install/ha-install/provision/phase"
 	"github.com/ha-install/ha-install/provision/state"
-	"github.com/ha-install/ha-install/provision/system"
 	"github.com/ha-install/ha-install/templates/kubeadm"
 	"github.com/ha-install/ha-install/templates/timing"
 )
@@ -73,9 +73,7 @@ func (r *Rebuild) StartEtcd(ih inventory.Host) phase.Phase {
 		},
 		Gate:        []phase.Check{gate.EtcdServes(r.Session, ih)},
 		GateTimeout: timing.RestartTimeout,
-		Explain: func(context.Context) ([]phase.Change, error) {
-			return []phase.Change{{Kind: phase.ChangeStart, Name: "etcd", Text: "a member of a new cluster: " + r.Note.Cluster}}, nil
-		},
+		Explain:     phase.Explains(phase.Change{Kind: phase.ChangeStart, Name: "etcd", Text: "a member of a new cluster: " + r.Note.Cluster}),
 	}
 	for _, other := range r.Cluster.ControlPlanes() {
 		fence := r.NewDataInPlace(other)
@@ -126,12 +124,10 @@ func (r *Rebuild) ClearLeaderLeases() phase.Phase {
 		Do: r.WithAPI(func(ctx context.Context, client *kube.Client) error {
 			return client.DeleteLeaderLeases(ctx)
 		}),
-		Explain: func(context.Context) ([]phase.Change, error) {
-			return []phase.Change{{
-				Kind: phase.ChangeClean, Name: "leases",
-				Text: "of the controller-manager and the scheduler that led when the backup was made",
-			}}, nil
-		},
+		Explain: phase.Explains(phase.Change{
+			Kind: phase.ChangeClean, Name: "leases",
+			Text: "of the controller-manager and the scheduler that led when the backup was made",
+		}),
 	}
 }
 
@@ -172,15 +168,11 @@ func (r *Rebuild) startComponents(name string, ih inventory.Host, running phase.
 func (r *Rebuild) RestartKubelet(ih inventory.Host) phase.Phase {
 	return phase.Phase{
 		Name: "restart-kubelet", Host: ih.Name,
-		Do: func(ctx context.Context) error {
-			return system.RunAll(ctx, r.On(ih.Name), []string{"systemctl", "restart", "kubelet.service"})
-		},
+		Do:   steps.Run(r.On(ih.Name), "systemctl", "restart", "kubelet.service"),
 		Gate: []phase.Check{gate.KubeletHealthy(r.Session, ih)},
-		Explain: func(context.Context) ([]phase.Change, error) {
-			return []phase.Change{{
-				Kind: phase.ChangeRestart, Name: "kubelet",
-				Text: "what it knows is of a history that is gone; pods go on",
-			}}, nil
-		},
+		Explain: phase.Explains(phase.Change{
+			Kind: phase.ChangeRestart, Name: "kubelet",
+			Text: "what it knows is of a history that is gone; pods go on",
+		}),
 	}
 }

@@ -56,13 +56,11 @@ func compact(s *session.Session) phase.Phase {
 		Do:          func(ctx context.Context) error { return etcddata.CompactAll(ctx, s) },
 		Gate:        []phase.Check{quorumDespiteAlarms(s, "revisions are compacted")},
 		GateTimeout: timing.RestartTimeout,
-		Explain: func(context.Context) ([]phase.Change, error) {
-			return []phase.Change{{
-				Kind: phase.ChangeRun,
-				Name: "etcd's old revisions",
-				Text: "compacted: what keys were before is forgotten; clients that watch from an older revision begin anew",
-			}}, nil
-		},
+		Explain: phase.Explains(phase.Change{
+			Kind: phase.ChangeRun,
+			Name: "etcd's old revisions",
+			Text: "compacted: what keys were before is forgotten; clients that watch from an older revision begin anew",
+		}),
 	}
 }
 
@@ -103,13 +101,11 @@ func disarm(s *session.Session) phase.Phase {
 			}
 			return err
 		}}},
-		Explain: func(context.Context) ([]phase.Change, error) {
-			return []phase.Change{{
-				Kind: phase.ChangeRun,
-				Name: "etcd's alarms",
-				Text: "taken back, if there is room in every database then",
-			}}, nil
-		},
+		Explain: phase.Explains(phase.Change{
+			Kind: phase.ChangeRun,
+			Name: "etcd's alarms",
+			Text: "taken back, if there is room in every database then",
+		}),
 	}
 }
 

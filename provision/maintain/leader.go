@@ -65,13 +65,11 @@ func moveLeaderPhase(s *session.Session, from string, to quorum.Member) phase.Ph
 	}
 	quorate := func(title string) phase.Check { return gate.QuorumWith(s, quorum.Want{What: title}) }
 	return phase.Phase{
-		Name:  "move-leader",
-		Done:  func(ctx context.Context) (bool, error) { return leads(ctx) == nil, nil },
-		Needs: []phase.Check{quorate("before leadership moves to " + to.Name)},
-		Do:    func(ctx context.Context) error { return controlplane.MoveLeadershipTo(ctx, s, to.ID) },
-		Gate:  []phase.Check{quorate(to.Name + " leads"), {Name: to.Name + " to lead etcd", Run: leads}},
-		Explain: func(context.Context) ([]phase.Change, error) {
-			return []phase.Change{{Kind: phase.ChangeRun, Name: "etcd's leadership", Text: "from " + from + " to " + to.Name}}, nil
-		},
+		Name:    "move-leader",
+		Done:    func(ctx context.Context) (bool, error) { return leads(ctx) == nil, nil },
+		Needs:   []phase.Check{quorate("before leadership moves to " + to.Name)},
+		Do:      func(ctx context.Context) error { return controlplane.MoveLeadershipTo(ctx, s, to.ID) },
+		Gate:    []phase.Check{quorate(to.Name + " leads"), {Name: to.Name + " to lead etcd", Run: leads}},
+		Explain: phase.Explains(phase.Change{Kind: phase.ChangeRun, Name: "etcd's leadership", Text: "from " + from + " to " + to.Name}),
 	}
 }

@@ -12,13 +12,13 @@ import (
 	"github.com/ha-install/ha-install/provision/etcd"
 	"github.com/ha-install/ha-install/provision/gate"
 	"github.com/ha-install/ha-install/provision/internal/hostio"
+	"github.com/ha-install/ha-install/provision/internal/keep"
 	"github.com/ha-install/ha-install/provision/internal/rehearse"
 	"github.com/ha-install/ha-install/provision/kubehost"
 	"github.com/ha-install/ha-install/provision/layout"
 	"github.com/ha-install/ha-install/provision/node"
 	"github.com/ha-install/ha-install/provision/phase"
 	"github.com/ha-install/ha-install/provision/quorum"
-	"github.com/ha-install/ha-install/provision/snapshot"
 	"github.com/ha-install/ha-install/provision/state"
 	"github.com/ha-install/ha-install/provision/system"
 	"github.com/ha-install/ha-install/templates/timing"
@@ -98,15 +98,7 @@ func requireZonesMayFail(v quorum.Verdict, d quorum.Decision, zoneOf map[string]
 
 // snapshot takes a backup before the member is removed.
 func (r *removal) snapshot() phase.Phase {
-	return phase.Phase{
-		Name: "backup",
-		Done: func(context.Context) (bool, error) { return r.member.ID == 0, nil },
-		Do: func(ctx context.Context) error {
-			_, err := snapshot.TakeInPhase(ctx, r.current.Session, r.Backup)
-			return err
-		},
-		Explain: func(context.Context) ([]phase.Change, error) { return snapshot.Explain(r.Backup), nil },
-	}
+	return keep.Backup(r.current.Session, r.Backup, func(context.Context) (bool, error) { return r.member.ID == 0, nil })
 }
 
 // canDrain reports whether the host's pods can be evicted. A stopped kubelet cannot terminate
@@ -191,12 +183,10 @@ func (r *removal) clean() phase.Phase {
 		}
 	}
 	p.Done = func(context.Context) (bool, error) { return !r.owned, nil }
-	p.Explain = func(context.Context) ([]phase.Change, error) {
-		return []phase.Change{{
-			Kind: phase.ChangeClean, Name: r.Host,
-			Text: "kubelet and containers are stopped; /etc/kubernetes and etcd's data are moved aside, never deleted",
-		}}, nil
-	}
+	p.Explain = phase.Explains(phase.Change{
+		Kind: phase.ChangeClean, Name: r.Host,
+		Text: "kubelet and containers are stopped; /etc/kubernetes and etcd's data are moved aside, never deleted",
+	})
 	return p
 }
 
@@ -223,9 +213,7 @@ func (r *removal) markRemoved() phase.Phase {
 			phase.Tell(ctx, stillListedWarning(r.Host))
 			return nil
 		},
-		Explain: func(context.Context) ([]phase.Change, error) {
-			return []phase.Change{{Kind: phase.ChangeFile, Name: layout.MarkerFile, Text: "says that the host was taken out"}}, nil
-		},
+		Explain: phase.Explains(phase.Change{Kind: phase.ChangeFile, Name: layout.MarkerFile, Text: "says that the host was taken out"}),
 	}
 }
 

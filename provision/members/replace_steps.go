@@ -11,13 +11,13 @@ import (
 	"github.com/ha-install/ha-install/provision/balancer"
 	"github.com/ha-install/ha-install/provision/etcd"
 	"github.com/ha-install/ha-install/provision/gate"
+	"github.com/ha-install/ha-install/provision/internal/keep"
 	"github.com/ha-install/ha-install/provision/kube"
 	"github.com/ha-install/ha-install/provision/layout"
 	"github.com/ha-install/ha-install/provision/node"
 	"github.com/ha-install/ha-install/provision/phase"
 	"github.com/ha-install/ha-install/provision/quorum"
 	"github.com/ha-install/ha-install/provision/session"
-	"github.com/ha-install/ha-install/provision/snapshot"
 	"github.com/ha-install/ha-install/templates/timing"
 )
 
@@ -61,15 +61,7 @@ func (r *replacement) nothingLeft() bool {
 
 // snapshot takes a backup before the first change.
 func (r *replacement) snapshot() phase.Phase {
-	return phase.Phase{
-		Name: "backup",
-		Done: r.membersRemoved,
-		Do: func(ctx context.Context) error {
-			_, err := snapshot.TakeInPhase(ctx, r.remaining.Session, r.Backup)
-			return err
-		},
-		Explain: func(context.Context) ([]phase.Change, error) { return snapshot.Explain(r.Backup), nil },
-	}
+	return keep.Backup(r.remaining.Session, r.Backup, r.membersRemoved)
 }
 
 // recordStart records the replacement in the cluster.
@@ -114,9 +106,7 @@ func (r *replacement) notePhase(name string, done func(context.Context) (bool, e
 		Do: r.remaining.WithAPI(func(ctx context.Context, client *kube.Client) error {
 			return client.Note(ctx, noteReplacing, text())
 		}),
-		Explain: func(context.Context) ([]phase.Change, error) {
-			return []phase.Change{{Kind: phase.ChangeObject, Name: "ConfigMap kube-system/ha-install", Text: "notes what is under way"}}, nil
-		},
+		Explain: phase.Explains(phase.Change{Kind: phase.ChangeObject, Name: "ConfigMap kube-system/ha-install", Text: "notes what is under way"}),
 	}
 }
 
@@ -139,12 +129,10 @@ func (r *replacement) fence(l *lostHost) phase.Phase {
 			}
 			return node.Unmark(r.target, l.Host).Do(ctx) // the marker goes last, so an interrupted run repeats everything
 		},
-		Explain: func(context.Context) ([]phase.Change, error) {
-			return []phase.Change{{
-				Kind: phase.ChangeClean, Name: l.Name,
-				Text: "kubelet and containers are stopped; /etc/kubernetes is moved aside, never deleted",
-			}}, nil
-		},
+		Explain: phase.Explains(phase.Change{
+			Kind: phase.ChangeClean, Name: l.Name,
+			Text: "kubelet and containers are stopped; /etc/kubernetes is moved aside, never deleted",
+		}),
 	}
 }
 
@@ -242,15 +230,13 @@ func (r *replacement) plannedJoin(name string) phase.Phase {
 			return there && m.Healthy && m.Role == quorum.Voter, nil
 		},
 		Do: func(context.Context) error { return session.ErrReadOnly },
-		Explain: func(context.Context) ([]phase.Change, error) {
-			return []phase.Change{
-				{
-					Kind: phase.ChangeMembership, Name: name, New: true,
-					Text: "joins by all phases of ha-install apply: software, certificates, balancers, a learner that is promoted when it has caught up",
-				},
-				{Kind: phase.ChangeStart, Name: "kubelet", Text: "with etcd, the API server and the other static pods of " + name},
-			}, nil
-		},
+		Explain: phase.Explains(
+			phase.Change{
+				Kind: phase.ChangeMembership, Name: name, New: true,
+				Text: "joins by all phases of ha-install apply: software, certificates, balancers, a learner that is promoted when it has caught up",
+			},
+			phase.Change{Kind: phase.ChangeStart, Name: "kubelet", Text: "with etcd, the API server and the other static pods of " + name},
+		),
 	}
 }
 

@@ -15,8 +15,6 @@ func Delete(k *Kit, name string, there func() bool) phase.Phase {
 		Do: k.WithAPI(func(ctx context.Context, client *kube.Client) error {
 			return client.DeleteNode(ctx, name)
 		}),
-		Explain: func(context.Context) ([]phase.Change, error) {
-			return []phase.Change{{Kind: phase.ChangeObject, Name: "Node " + name, Text: "is deleted"}}, nil
-		},
+		Explain: phase.Explains(phase.Change{Kind: phase.ChangeObject, Name: "Node " + name, Text: "is deleted"}),
 	}
 }

@@ -15,6 +15,7 @@ import (
 	"github.com/ha-install/ha-install/inventory"
 	"github.com/ha-install/ha-install/provision/bundle"
 	"github.com/ha-install/ha-install/provision/host"
+	"github.com/ha-install/ha-install/provision/internal/steps"
 	"github.com/ha-install/ha-install/provision/node/internal/spread"
 	"github.com/ha-install/ha-install/provision/phase"
 	"github.com/ha-install/ha-install/provision/system"
@@ -30,32 +31,24 @@ func Images(k *Kit, ih inventory.Host) phase.Phase { return ImagesWith(k, ih) }
 
 // ImagesWith is Images for a run that also needs optional images, such as bundle.PurposeEtcdStep.
 func ImagesWith(k *Kit, ih inventory.Host, purposes ...string) phase.Phase {
-	return Sharing(k, phase.Phase{
-		Name: imagesPhase, Host: ih.Name,
-		Done: func(ctx context.Context) (bool, error) {
-			due, err := findImagesDue(ctx, k, ih, purposes)
-			return due.none(), err
+	p := phase.Phase{
+		Name: imagesPhase, Host: ih.Name, After: []string{"software", "configure"},
+		Foresee: func(ctx context.Context, _ []string) (phase.State, []phase.Change, error) {
+			return predictImages(ctx, k, ih, purposes)
 		},
-		Do: func(ctx context.Context) error {
-			due, err := findImagesDue(ctx, k, ih, purposes)
-			if err != nil {
-				return err
-			}
+	}
+	return Sharing(k, steps.With(p, steps.Work[imagesDue]{
+		Read: func(ctx context.Context) (imagesDue, error) { return findImagesDue(ctx, k, ih, purposes) },
+		Done: imagesDue.none,
+		Do: func(ctx context.Context, due imagesDue) error {
 			h := k.On(ih.Name)
 			if err := importImages(ctx, k, ih, h, due.missing); err != nil {
 				return err
 			}
 			return due.setPins(ctx, h)
 		},
-		After: []string{"software", "configure"},
-		Explain: func(ctx context.Context) ([]phase.Change, error) {
-			due, err := findImagesDue(ctx, k, ih, purposes)
-			return due.explain(), err
-		},
-		Foresee: func(ctx context.Context, _ []string) (phase.State, []phase.Change, error) {
-			return predictImages(ctx, k, ih, purposes)
-		},
-	})
+		Explain: func(_ context.Context, due imagesDue) ([]phase.Change, error) { return due.explain(), nil },
+	}))
 }
 
 const imagesPhase = "images"

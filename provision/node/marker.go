@@ -11,6 +11,7 @@ import (
 	"github.com/ha-install/ha-install/inventory"
 	"github.com/ha-install/ha-install/provision/host"
 	"github.com/ha-install/ha-install/provision/internal/hostio"
+	"github.com/ha-install/ha-install/provision/internal/steps"
 	"github.com/ha-install/ha-install/provision/layout"
 	"github.com/ha-install/ha-install/provision/phase"
 	"github.com/ha-install/ha-install/provision/state"
@@ -37,19 +38,19 @@ func MarkEstablished(k *Kit, ih inventory.Host) phase.Phase {
 
 // updateMarker updates a host's ownership marker. It never clears a fingerprint or Established.
 func updateMarker(k *Kit, name string, ih inventory.Host, known func() state.Marker) phase.Phase {
-	removed := ""
-	wanted := func(ctx context.Context) (host.Host, state.Marker, bool, error) {
-		h := k.On(ih.Name)
+	type markers struct{ seen, wanted state.Marker }
+	h := k.On(ih.Name)
+	read := func(ctx context.Context) (markers, error) {
 		seen, err := state.ReadMarker(ctx, h)
 		if err != nil && !errors.Is(err, fs.ErrNotExist) {
-			return nil, state.Marker{}, false, err
+			return markers{}, err
 		}
 		if planned, ok := k.plannedMarker(ih.Name); ok {
 			seen = planned
 		}
 		m := known()
 		if seen.Cluster != "" && seen.Cluster != m.Cluster {
-			return nil, state.Marker{}, false, fmt.Errorf("the host belongs to cluster %s (%s)", seen.Cluster, layout.MarkerFile)
+			return markers{}, fmt.Errorf("the host belongs to cluster %s (%s)", seen.Cluster, layout.MarkerFile)
 		}
 		if m.CASHA256 == "" {
 			m.CASHA256 = seen.CASHA256
@@ -58,33 +59,21 @@ func updateMarker(k *Kit, name string, ih inventory.Host, known func() state.Mar
 		if k.Established && m.CASHA256 != "" { // after a rotation, older backups must stay this cluster's
 			m.FormerCAs = formerCAs(k, seen.WithCA(m.CASHA256), ih)
 		}
-		removed = seen.Removed
-		return h, m, m == seen, nil
+		return markers{seen, m}, nil
 	}
-	return phase.Phase{
-		Name: name, Host: ih.Name,
-		Done: func(ctx context.Context) (bool, error) {
-			_, _, same, err := wanted(ctx)
-			return same, err
-		},
-		Do: func(ctx context.Context) error {
-			h, m, _, err := wanted(ctx)
-			if err != nil {
-				return err
-			}
-			if removed != "" {
+	return steps.With(phase.Phase{Name: name, Host: ih.Name}, steps.Work[markers]{
+		Read: read,
+		Done: func(m markers) bool { return m.seen == m.wanted },
+		Do: func(ctx context.Context, m markers) error {
+			if removed := m.seen.Removed; removed != "" {
 				phase.Tell(ctx, ih.Name+" was removed by ha-install remove ("+removed+"); it is in the inventory, so it joins again")
 			}
-			return hostio.WriteJSON(ctx, h, layout.MarkerFile, 0o644, m)
+			return hostio.WriteJSON(ctx, h, layout.MarkerFile, 0o644, m.wanted)
 		},
-		Explain: func(ctx context.Context) ([]phase.Change, error) {
-			h, m, _, err := wanted(ctx)
-			if err != nil {
-				return nil, err
-			}
-			return explainMarker(ctx, k, h, m)
+		Explain: func(ctx context.Context, m markers) ([]phase.Change, error) {
+			return explainMarker(ctx, k, h, m.wanted)
 		},
-	}
+	})
 }
 
 // formerCAs gives a new master those that the others know.

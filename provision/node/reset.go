@@ -9,6 +9,7 @@ import (
 	"github.com/ha-install/ha-install/provision/host"
 	"github.com/ha-install/ha-install/provision/hostfiles"
 	"github.com/ha-install/ha-install/provision/internal/hostio"
+	"github.com/ha-install/ha-install/provision/internal/steps"
 	"github.com/ha-install/ha-install/provision/layout"
 	"github.com/ha-install/ha-install/provision/phase"
 	"github.com/ha-install/ha-install/provision/system"
@@ -57,14 +58,11 @@ func Reset(k *Kit, ih inventory.Host) phase.Phase {
 func Unmark(k *Kit, ih inventory.Host) phase.Phase {
 	return phase.Phase{
 		Name: "disown", Host: ih.Name,
-		Do: func(ctx context.Context) error {
-			_, err := k.On(ih.Name).Run(ctx, host.Command{Argv: []string{
-				"rm", "-rf", layout.MarkerFile, layout.StateDir + "/kubeadm",
-				layout.StateDir + "/manifests", layout.StateDir + "/owed", layout.RestoreFile,
-				layout.RestoreDir,
-			}})
-			return err
-		},
+		Do: steps.Run(k.On(ih.Name),
+			"rm", "-rf", layout.MarkerFile, layout.StateDir+"/kubeadm",
+			layout.StateDir+"/manifests", layout.StateDir+"/owed", layout.RestoreFile,
+			layout.RestoreDir,
+		),
 	}
 }
 

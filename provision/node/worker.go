@@ -12,6 +12,7 @@ import (
 	"github.com/ha-install/ha-install/provision/hostfiles"
 	"github.com/ha-install/ha-install/provision/internal/fetch"
 	"github.com/ha-install/ha-install/provision/internal/hostio"
+	"github.com/ha-install/ha-install/provision/internal/steps"
 	"github.com/ha-install/ha-install/provision/kube"
 	"github.com/ha-install/ha-install/provision/kubehost"
 	"github.com/ha-install/ha-install/provision/phase"
@@ -134,11 +135,9 @@ func DeleteLeftoverTokens(s *session.Session) phase.Phase {
 			})
 		}),
 		After:   []string{"init", "kubeadm-config"},
-		Explain: func(context.Context) ([]phase.Change, error) { return explainTokens(), nil },
+		Explain: phase.Explains(explainTokens()...),
 		// kubeadm always creates a token, whatever its configuration says.
-		Foresee: func(context.Context, []string) (phase.State, []phase.Change, error) {
-			return phase.ToChange, explainTokens(), nil
-		},
+		Foresee: steps.Foresees(phase.ToChange, explainTokens()...),
 	}
 }
 

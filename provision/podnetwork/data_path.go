@@ -67,7 +67,7 @@ func VerifyDataPath(k *node.Kit) phase.Phase {
 		}),
 		// Every new Node must be checked.
 		After:   []string{"init", "join"},
-		Explain: func(context.Context) ([]phase.Change, error) { return explainDataPath(), nil },
+		Explain: phase.Explains(explainDataPath()...),
 		Foresee: func(context.Context, []string) (phase.State, []phase.Change, error) {
 			switch {
 			case k.ProbeImage() == "":

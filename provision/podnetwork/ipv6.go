@@ -14,6 +14,7 @@ import (
 	"github.com/ha-install/ha-install/provision/internal/fetch"
 	"github.com/ha-install/ha-install/provision/internal/gatekeeper"
 	"github.com/ha-install/ha-install/provision/internal/repoint"
+	"github.com/ha-install/ha-install/provision/internal/steps"
 	"github.com/ha-install/ha-install/provision/kube"
 	"github.com/ha-install/ha-install/provision/layout"
 	"github.com/ha-install/ha-install/provision/phase"
@@ -52,24 +53,13 @@ func PinIPv6(s *session.Session) []phase.Phase {
 	explain := func(node string) phase.Change {
 		return phase.Change{Kind: phase.ChangeObject, Name: "Node " + node, Text: "names its IPv6 address for flannel, which restarts if it uses another"}
 	}
-	return []phase.Phase{{
-		Name: "flannel-ipv6", After: []string{"init", "join"},
-		Done: func(ctx context.Context) (bool, error) {
-			due, err := unpinned(ctx, s)
-			return len(due) == 0, err
-		},
-		Do: func(ctx context.Context) error { return pin(ctx, s) },
-		Explain: func(ctx context.Context) (changes []phase.Change, _ error) {
-			due, err := unpinned(ctx, s)
-			for _, t := range due {
-				changes = append(changes, explain(t.node))
-			}
-			return changes, err
-		},
-		Foresee: func(context.Context, []string) (phase.State, []phase.Change, error) {
-			return phase.ToChange, []phase.Change{explain("of each new host")}, nil
-		},
-	}}
+	p := phase.Phase{Name: "flannel-ipv6", After: []string{"init", "join"}, Foresee: steps.Foresees(phase.ToChange, explain("of each new host"))}
+	p = steps.Over(p, steps.Items[tunnelEnd]{
+		Due:     func(ctx context.Context) ([]tunnelEnd, error) { return unpinned(ctx, s) },
+		Explain: func(t tunnelEnd) phase.Change { return explain(t.node) },
+	})
+	p.Do = func(ctx context.Context) error { return pin(ctx, s) } // it reads at each attempt
+	return []phase.Phase{p}
 }
 
 // tunnelEnd has the IPv6 address that a node should use, and its two annotations.

@@ -17,6 +17,7 @@ import (
 	"github.com/ha-install/ha-install/provision/host"
 	"github.com/ha-install/ha-install/provision/internal/fetch"
 	"github.com/ha-install/ha-install/provision/internal/netplugin"
+	"github.com/ha-install/ha-install/provision/internal/steps"
 	"github.com/ha-install/ha-install/provision/kube"
 	"github.com/ha-install/ha-install/provision/phase"
 	"github.com/ha-install/ha-install/provision/session"
@@ -111,18 +112,13 @@ func (l Links) staleness(n *corev1.Node) (is staleness) {
 // Repair connects a Node that registered again to the pod network. The Node must be about to exist.
 func Repair(s *session.Session, ih inventory.Host) phase.Phase {
 	r := networkRepair{s, ih.Name, netplugin.Of(s.Cluster)}
-	return phase.Phase{
-		Name: "repair-network", Host: ih.Name,
-		Done: func(ctx context.Context) (bool, error) {
-			is, err := r.read(ctx)
-			return !is.any(), err
+	return steps.With(phase.Phase{Name: "repair-network", Host: ih.Name}, steps.Work[staleness]{
+		Read: r.read, Do: r.do,
+		Done: func(is staleness) bool { return !is.any() },
+		Explain: func(_ context.Context, is staleness) ([]phase.Change, error) {
+			return is.explain(r.plugin.Traits()), nil
 		},
-		Do: r.do,
-		Explain: func(ctx context.Context) ([]phase.Change, error) {
-			is, err := r.read(ctx)
-			return is.explain(r.plugin.Traits()), err
-		},
-	}
+	})
 }
 
 type networkRepair struct {
@@ -156,11 +152,7 @@ func (r networkRepair) read(ctx context.Context) (staleness, error) {
 }
 
 // do renews the agent first. Until it has the new subnet, the next pod would get an old address again.
-func (r networkRepair) do(ctx context.Context) error {
-	is, err := r.read(ctx)
-	if err != nil {
-		return err
-	}
+func (r networkRepair) do(ctx context.Context, is staleness) (err error) {
 	if is.agent {
 		if is, err = session.FromAPI(r.Session, r.restartAgent)(ctx); err != nil {
 			return err

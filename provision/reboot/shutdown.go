@@ -19,6 +19,7 @@ import (
 	"github.com/ha-install/ha-install/provision/internal/applied"
 	"github.com/ha-install/ha-install/provision/internal/gatekeeper"
 	"github.com/ha-install/ha-install/provision/internal/hostio"
+	"github.com/ha-install/ha-install/provision/internal/keep"
 	"github.com/ha-install/ha-install/provision/internal/rejoin"
 	"github.com/ha-install/ha-install/provision/internal/unlisted"
 	"github.com/ha-install/ha-install/provision/kube"
@@ -105,7 +106,7 @@ func (c *wholeCluster) shutDown(ctx context.Context) (stages []phase.Stage, _ er
 	}
 	masters, resumes := c.Cluster.ControlPlanes(), c.Admission().Has(gatekeeper.Shutdown)
 	if !resumes {
-		stages = []phase.Stage{phase.Chain(c.ready(), c.backUp())}
+		stages = []phase.Stage{phase.Chain(c.ready(), keep.Backup(c.Session, c.Backup, nil))}
 	}
 	if _, err := c.AnyAPI(ctx); err == nil || !resumes { // else an earlier run has got past the pods
 		stages = append(stages, phase.Chain(c.recordShutdown(), c.drainer.CordonAll(), c.drainer.StopPodsWithVolumes()))
@@ -154,17 +155,6 @@ func timeOff(report status.Certificates) string {
 	}
 	return fmt.Sprintf("the certificates allow the cluster to stay off until %s (%d days)\nafter that, the start renews them, until a CA expires on %s",
 		first[false].UTC().Format(time.DateOnly), first[false].Sub(report.At)/(24*time.Hour), first[true].UTC().Format(time.DateOnly))
-}
-
-// backUp precedes the cordons, so that a restore does not bring them back.
-func (c *wholeCluster) backUp() phase.Phase {
-	return phase.Phase{
-		Name: "backup", Explain: phase.Explains(snapshot.Explain(c.Backup)...),
-		Do: func(ctx context.Context) error {
-			_, err := snapshot.TakeInPhase(ctx, c.Session, c.Backup)
-			return err
-		},
-	}
 }
 
 func (c *wholeCluster) recordShutdown() phase.Phase {

@@ -120,9 +120,7 @@ func (r backends) dropLostBackends(ih inventory.Host) phase.Phase {
 			}
 			return runs.Run(ctx)
 		}}},
-		Explain: func(context.Context) ([]phase.Change, error) {
-			return []phase.Change{{Kind: phase.ChangeReload, Name: "haproxy", Text: "sends nobody to the masters that are left out"}}, nil
-		},
+		Explain: phase.Explains(phase.Change{Kind: phase.ChangeReload, Name: "haproxy", Text: "sends nobody to the masters that are left out"}),
 	}
 }
 

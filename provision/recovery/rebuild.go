@@ -106,12 +106,10 @@ func (rc *recovery) snapshotSurvivor(into *string) phase.Phase {
 			return fmt.Errorf("%w\n%s", phase.Join(append(rc.offlineErrs, err)...), rc.noSurvivorAdvice())
 		}
 		return err
-	}, Explain: func(context.Context) ([]phase.Change, error) {
-		return []phase.Change{{
-			Kind: phase.ChangeRun, Name: "snapshot",
-			Text: "of the most advanced member, to " + rc.Backup.Directory,
-		}}, nil
-	}}
+	}, Explain: phase.Explains(phase.Change{
+		Kind: phase.ChangeRun, Name: "snapshot",
+		Text: "of the most advanced member, to " + rc.Backup.Directory,
+	})}
 }
 
 // noSurvivorAdvice lists the options left when no survivor's data is readable.

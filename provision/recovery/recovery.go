@@ -224,12 +224,10 @@ func (rc *recovery) preview(ctx context.Context) ([]phase.Stage, error) {
 	if bare := rc.facts.names(func(m recoveryMaster) bool { return m.bare || m.returned }); len(bare) > 0 && len(rc.facts.excluded) == 0 {
 		stages = append(stages, phase.One(phase.Phase{
 			Name: "apply", Do: func(context.Context) error { return session.ErrReadOnly },
-			Explain: func(context.Context) ([]phase.Change, error) {
-				return []phase.Change{{
-					Kind: phase.ChangeMembership, Name: strings.Join(bare, ", "),
-					Text: "join, by all that ha-install apply does",
-				}}, nil
-			},
+			Explain: phase.Explains(phase.Change{
+				Kind: phase.ChangeMembership, Name: strings.Join(bare, ", "),
+				Text: "join, by all that ha-install apply does",
+			}),
 		}))
 	}
 	return stages, nil

@@ -52,9 +52,7 @@ func (rc *recovery) restartUnresponsive() []phase.Stage {
 				}
 				return ctx.Err()
 			},
-			Explain: func(context.Context) ([]phase.Change, error) {
-				return []phase.Change{{Kind: phase.ChangeRestart, Name: "kubelet", Text: "which starts etcd with the data that are there"}}, nil
-			},
+			Explain: phase.Explains(phase.Change{Kind: phase.ChangeRestart, Name: "kubelet", Text: "which starts etcd with the data that are there"}),
 		}
 	})}
 }

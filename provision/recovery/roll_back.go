@@ -100,8 +100,6 @@ func (rc *recovery) dropNote(ih inventory.Host, forAll bool, why string) phase.P
 			n.Abandoned = true
 			return state.WriteRestoreNote(ctx, h, n)
 		},
-		Explain: func(context.Context) ([]phase.Change, error) {
-			return []phase.Change{{Kind: phase.ChangeClean, Name: layout.RestoreFile, Text: why}}, nil
-		},
+		Explain: phase.Explains(phase.Change{Kind: phase.ChangeClean, Name: layout.RestoreFile, Text: why}),
 	}
 }

@@ -15,12 +15,12 @@ import (
 	"github.com/ha-install/ha-install/provision/etcddata"
 	"github.com/ha-install/ha-install/provision/failure"
 	"github.com/ha-install/ha-install/provision/host"
+	"github.com/ha-install/ha-install/provision/internal/steps"
 	"github.com/ha-install/ha-install/provision/kubehost"
 	"github.com/ha-install/ha-install/provision/layout"
 	"github.com/ha-install/ha-install/provision/phase"
 	"github.com/ha-install/ha-install/provision/quorum"
 	"github.com/ha-install/ha-install/provision/snapshot"
-	"github.com/ha-install/ha-install/provision/system"
 )
 
 // An etcd that has had no quorum since it started answers no client. This happens when
@@ -163,12 +163,10 @@ func (rc *recovery) takeOfflineSnapshots() []phase.Stage {
 				rc.offline = append(rc.offline, d)
 				return nil
 			},
-			Explain: func(context.Context) ([]phase.Change, error) {
-				return []phase.Change{{
-					Kind: phase.ChangeRun, Name: "etcd",
-					Text: "ended; a copy of its data, which stay as they are, is started alone for a snapshot",
-				}}, nil
-			},
+			Explain: phase.Explains(phase.Change{
+				Kind: phase.ChangeRun, Name: "etcd",
+				Text: "ended; a copy of its data, which stay as they are, is started alone for a snapshot",
+			}),
 		}
 	})}
 }
@@ -236,12 +234,8 @@ func (rc *recovery) removeOfflineSnapshots() []phase.Stage {
 	return []phase.Stage{phase.InParallel(rc.unresponsive(), func(ih inventory.Host) phase.Phase {
 		return phase.Phase{
 			Name: "forget-read", Host: ih.Name,
-			Do: func(ctx context.Context) error {
-				return system.RunAll(ctx, rc.On(ih.Name), []string{"rm", "-rf", offlineDir})
-			},
-			Explain: func(context.Context) ([]phase.Change, error) {
-				return []phase.Change{{Kind: phase.ChangeClean, Name: offlineDir, Text: "the copy's snapshot, which is here by then"}}, nil
-			},
+			Do:      steps.Run(rc.On(ih.Name), "rm", "-rf", offlineDir),
+			Explain: phase.Explains(phase.Change{Kind: phase.ChangeClean, Name: offlineDir, Text: "the copy's snapshot, which is here by then"}),
 		}
 	})}
 }

@@ -64,12 +64,10 @@ func (r *renewal) renewKubelet(ih inventory.Host) phase.Phase {
 			return nil
 		},
 		Gate: checks,
-		Explain: func(context.Context) ([]phase.Change, error) {
-			return []phase.Change{
-				{Kind: phase.ChangeCertificate, Name: certs.KubeletClient, Text: "renewed, signed with the cluster's CA", Withheld: phase.WithheldSecret},
-				{Kind: phase.ChangeRestart, Name: "kubelet"},
-			}, nil
-		},
+		Explain: phase.Explains(
+			phase.Change{Kind: phase.ChangeCertificate, Name: certs.KubeletClient, Text: "renewed, signed with the cluster's CA", Withheld: phase.WithheldSecret},
+			phase.Change{Kind: phase.ChangeRestart, Name: "kubelet"},
+		),
 	}
 }
 

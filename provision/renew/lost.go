@@ -121,13 +121,11 @@ func (r *renewal) stopWithAdvice() phase.Phase {
 			phase.Tell(ctx, "the certificates are new; the cluster is not back yet")
 			return r.filesOnly.why
 		},
-		Explain: func(context.Context) ([]phase.Change, error) {
-			return []phase.Change{{
-				Kind: phase.ChangeRun,
-				Name: "another command",
-				Text: "this one ends here, with new certificates; then " + r.filesOnly.next,
-			}}, nil
-		},
+		Explain: phase.Explains(phase.Change{
+			Kind: phase.ChangeRun,
+			Name: "another command",
+			Text: "this one ends here, with new certificates; then " + r.filesOnly.next,
+		}),
 	}
 }
 

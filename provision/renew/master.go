@@ -14,12 +14,11 @@ import (
 	"github.com/ha-install/ha-install/provision/controlplane"
 	"github.com/ha-install/ha-install/provision/etcd"
 	"github.com/ha-install/ha-install/provision/gate"
-	"github.com/ha-install/ha-install/provision/internal/hostio"
+	"github.com/ha-install/ha-install/provision/internal/keep"
 	"github.com/ha-install/ha-install/provision/kube"
 	"github.com/ha-install/ha-install/provision/layout"
 	"github.com/ha-install/ha-install/provision/phase"
 	"github.com/ha-install/ha-install/provision/quorum"
-	"github.com/ha-install/ha-install/provision/system"
 	"github.com/ha-install/ha-install/templates/kubeadm"
 	"github.com/ha-install/ha-install/templates/timing"
 )
@@ -59,26 +58,7 @@ const (
 
 // backUpFiles copies a master's keys and kubeconfigs before they are renewed.
 func (r *renewal) backUpFiles(ih inventory.Host) phase.Phase {
-	h := r.On(ih.Name)
-	kept := path.Join(layout.PreUpgradeRoot, "certs-"+r.hosts[ih.Name].serial)
-	return phase.Phase{
-		Name: "keep", Host: ih.Name,
-		Done: func(ctx context.Context) (bool, error) {
-			return hostio.Exists(ctx, h, kept)
-		},
-		Do: func(ctx context.Context) error {
-			return system.RunAll(ctx, h, []string{"sh", "-c", controlplane.CopyDirScript, "sh", "/etc/kubernetes", kept})
-		},
-		Explain: func(context.Context) ([]phase.Change, error) {
-			return []phase.Change{{
-				Kind:     phase.ChangeFile,
-				Name:     kept,
-				New:      true,
-				Withheld: phase.WithheldSecret,
-				Text:     "a copy of /etc/kubernetes of " + ih.Name,
-			}}, nil
-		},
-	}
+	return keep.KubernetesDir(r.On(ih.Name), path.Join(layout.PreUpgradeRoot, "certs-"+r.hosts[ih.Name].serial))
 }
 
 // renewExpiredFiles renews the files of a master on which some have expired, and
@@ -91,7 +71,7 @@ func (r *renewal) renewExpiredFiles(ih inventory.Host) phase.Phase {
 			return len(due) == 0, err
 		},
 		Do:      func(ctx context.Context) error { return r.renewControlPlane(ctx, ih, RenewFiles, "") },
-		Explain: func(context.Context) ([]phase.Change, error) { return explainRenewed(r.hosts[ih.Name]), nil },
+		Explain: phase.Explains(explainRenewed(r.hosts[ih.Name])...),
 	}
 }
 
@@ -167,13 +147,11 @@ func (r *renewal) regainQuorum() phase.Phase {
 		},
 		Gate:        []phase.Check{{Name: "quorum", Run: quorate}},
 		GateTimeout: timing.RestartTimeout,
-		Explain: func(context.Context) ([]phase.Change, error) {
-			return []phase.Change{{
-				Kind: phase.ChangeRestart,
-				Name: "etcd",
-				Text: "on all masters, one after the other, unless its members find each other with their new certificates by themselves: there is no quorum now that could be lost",
-			}}, nil
-		},
+		Explain: phase.Explains(phase.Change{
+			Kind: phase.ChangeRestart,
+			Name: "etcd",
+			Text: "on all masters, one after the other, unless its members find each other with their new certificates by themselves: there is no quorum now that could be lost",
+		}),
 	}
 }
 

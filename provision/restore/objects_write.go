@@ -14,6 +14,7 @@ import (
 	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
 	"k8s.io/apimachinery/pkg/runtime/schema"
 
+	"github.com/ha-install/ha-install/provision/internal/steps"
 	"github.com/ha-install/ha-install/provision/objects"
 	"github.com/ha-install/ha-install/provision/phase"
 	"github.com/ha-install/ha-install/templates/timing"
@@ -21,31 +22,21 @@ import (
 
 // edits is a phase that updates the objects that find returns, already edited.
 func (r *objectRestore) edits(name, text string, find func(context.Context) ([]objects.Object, error)) phase.Phase {
-	return phase.Phase{
-		Name: name,
-		Done: func(ctx context.Context) (bool, error) {
-			due, err := find(ctx)
-			return len(due) == 0, err
-		},
-		Do: func(ctx context.Context) error {
-			return whileSettling(ctx, name, func(ctx context.Context) error {
-				due, err := find(ctx)
-				for _, o := range due {
-					if _, err := r.resource(o).Update(ctx, o.Unstructured, metav1.UpdateOptions{}); err != nil {
-						return fmt.Errorf("%s: %w", o, err)
-					}
-				}
-				return err
-			})
-		},
-		Explain: func(ctx context.Context) (changes []phase.Change, err error) {
+	p := steps.Over(phase.Phase{Name: name}, steps.Items[objects.Object]{Due: find, Explain: func(o objects.Object) phase.Change {
+		return phase.Change{Kind: phase.ChangeObject, Name: o.String(), Text: text}
+	}})
+	p.Do = func(ctx context.Context) error {
+		return whileSettling(ctx, name, func(ctx context.Context) error {
 			due, err := find(ctx)
 			for _, o := range due {
-				changes = append(changes, phase.Change{Kind: phase.ChangeObject, Name: o.String(), Text: text})
+				if _, err := r.resource(o).Update(ctx, o.Unstructured, metav1.UpdateOptions{}); err != nil {
+					return fmt.Errorf("%s: %w", o, err)
+				}
 			}
-			return changes, err
-		},
+			return err
+		})
 	}
+	return p
 }
 
 // whileSettling retries a write that a controller has overtaken, or that comes before its

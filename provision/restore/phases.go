@@ -42,9 +42,7 @@ func (r *InPlace) backupCurrentData() phase.Phase {
 			}
 			return err
 		},
-		Explain: func(context.Context) ([]phase.Change, error) {
-			return []phase.Change{{Kind: phase.ChangeRun, Name: "backup", Text: "of what is there now, to " + r.Backup.Directory}}, nil
-		},
+		Explain: phase.Explains(phase.Change{Kind: phase.ChangeRun, Name: "backup", Text: "of what is there now, to " + r.Backup.Directory}),
 	}
 }
 
@@ -101,12 +99,10 @@ func (r *InPlace) tryControllers() phase.Phase {
 			}
 			return client.TryControllers(ctx, image, inventory.HostNames(r.Cluster.Nodes()), phase.Sayer(ctx), phase.Teller(ctx))
 		}),
-		Explain: func(context.Context) ([]phase.Change, error) {
-			return []phase.Change{{
-				Kind: phase.ChangeObject, Name: "a Deployment in a namespace of its own",
-				Text: "made, scaled and deleted again",
-			}}, nil
-		},
+		Explain: phase.Explains(phase.Change{
+			Kind: phase.ChangeObject, Name: "a Deployment in a namespace of its own",
+			Text: "made, scaled and deleted again",
+		}),
 	}
 }
 

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"io/fs"
-	"path"
 
 	"github.com/ha-install/ha-install/inventory"
 	"github.com/ha-install/ha-install/provision/certs"
@@ -12,13 +11,13 @@ import (
 	"github.com/ha-install/ha-install/provision/gate"
 	"github.com/ha-install/ha-install/provision/host"
 	"github.com/ha-install/ha-install/provision/internal/hostio"
+	"github.com/ha-install/ha-install/provision/internal/keep"
 	"github.com/ha-install/ha-install/provision/internal/rejoin"
-	"github.com/ha-install/ha-install/provision/kubehost"
+	"github.com/ha-install/ha-install/provision/internal/steps"
 	"github.com/ha-install/ha-install/provision/layout"
 	"github.com/ha-install/ha-install/provision/node"
 	"github.com/ha-install/ha-install/provision/phase"
 	"github.com/ha-install/ha-install/provision/state"
-	"github.com/ha-install/ha-install/provision/system"
 	"github.com/ha-install/ha-install/templates/timing"
 )
 
@@ -44,18 +43,7 @@ func (r *rotation) record(ih inventory.Host) phase.Phase {
 
 // keepOldFiles copies a master's keys and kubeconfigs before the first is replaced.
 func (r *rotation) keepOldFiles(ih inventory.Host) phase.Phase {
-	kept := node.KeptBeforeRotation(r.Facts[ih.Name].Marker.CASHA256)
-	h := r.On(ih.Name)
-	return phase.Phase{
-		Name: "keep", Host: ih.Name,
-		Done: func(ctx context.Context) (bool, error) {
-			return hostio.Exists(ctx, h, kept)
-		},
-		Do: func(ctx context.Context) error {
-			return system.RunAll(ctx, h, []string{"sh", "-c", controlplane.CopyDirScript, "sh", path.Dir(kubehost.PKIDir), kept})
-		},
-		Explain: phase.Explains(phase.Change{Kind: phase.ChangeFile, Name: kept, New: true, Withheld: phase.WithheldSecret, Text: "a copy of /etc/kubernetes of " + ih.Name}),
-	}
+	return keep.KubernetesDir(r.On(ih.Name), node.KeptBeforeRotation(r.Facts[ih.Name].Marker.CASHA256))
 }
 
 func (r *rotation) installCAs(ih inventory.Host) phase.Phase {
@@ -142,10 +130,7 @@ func (r *rotation) tidy(ih inventory.Host) phase.Phase {
 	h := r.On(ih.Name)
 	return phase.Phase{
 		Name: "tidy", Host: ih.Name,
-		Done: func(context.Context) (bool, error) { return false, nil },
-		Do: func(ctx context.Context) error {
-			return system.RunAll(ctx, h, []string{"rm", "-f", BothCAsFile, layout.RotationFile})
-		},
+		Do:      steps.Run(h, "rm", "-f", BothCAsFile, layout.RotationFile),
 		Explain: phase.Explains(phase.Change{Kind: phase.ChangeClean, Name: BothCAsFile}, phase.Change{Kind: phase.ChangeClean, Name: layout.RotationFile}),
 	}
 }

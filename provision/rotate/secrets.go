@@ -16,6 +16,7 @@ import (
 	"github.com/ha-install/ha-install/provision/hostfiles"
 	"github.com/ha-install/ha-install/provision/internal/keyring"
 	"github.com/ha-install/ha-install/provision/internal/rehearse"
+	"github.com/ha-install/ha-install/provision/internal/rejoin"
 	"github.com/ha-install/ha-install/provision/kube"
 	"github.com/ha-install/ha-install/provision/phase"
 	"github.com/ha-install/ha-install/provision/session"
@@ -95,19 +96,9 @@ func (r *keyRotation) retiredKeys(ctx context.Context) (all []keyring.Key, _ err
 
 func (r *keyRotation) keepRetired(ih inventory.Host, keys []keyring.Key) phase.Phase {
 	files := hostfiles.FromTemplates([]templates.File{keyring.RetiredFile(keys)})
-	h := r.On(ih.Name)
-	return phase.Phase{
-		Name: "keep", Host: ih.Name,
-		Done: func(ctx context.Context) (bool, error) {
-			differing, err := hostfiles.Differing(ctx, h, files)
-			return len(differing) == 0, err
-		},
-		Do: func(ctx context.Context) error {
-			_, err := h.Upload(ctx, files[0])
-			return err
-		},
-		Explain: phase.Explains(phase.Change{Kind: phase.ChangeSecret, Name: keyring.RetiredPath, Text: "the old key, for restores of older backups", Withheld: phase.WithheldSecret}),
-	}
+	p := r.FileStep("keep", ih, session.Files{Due: func(ctx context.Context, h host.Host) ([]host.File, error) { return rejoin.Differing(ctx, h, files) }})
+	p.Explain = phase.Explains(phase.Change{Kind: phase.ChangeSecret, Name: keyring.RetiredPath, Text: "the old key, for restores of older backups", Withheld: phase.WithheldSecret})
+	return p
 }
 
 // encryptionMetric has the SHA-256 of the file in force, since Kubernetes 1.34.

@@ -8,6 +8,7 @@ import (
 
 	"github.com/ha-install/ha-install/inventory"
 	"github.com/ha-install/ha-install/provision/host"
+	"github.com/ha-install/ha-install/provision/internal/steps"
 	"github.com/ha-install/ha-install/provision/kube"
 	"github.com/ha-install/ha-install/provision/phase"
 )
@@ -89,27 +90,15 @@ type Files struct {
 // FileStep returns the phase that gives a host its due files.
 func (s *Session) FileStep(name string, ih inventory.Host, f Files) phase.Phase {
 	h := s.On(ih.Name)
-	return phase.Phase{
-		Name: name, Host: ih.Name,
-		Done: func(ctx context.Context) (bool, error) {
-			due, err := f.Due(ctx, h)
-			return len(due) == 0, err
-		},
-		Do: func(ctx context.Context) error {
-			due, err := f.Due(ctx, h)
-			if err == nil && f.Put != nil {
+	return steps.Over(phase.Phase{Name: name, Host: ih.Name}, steps.Items[host.File]{
+		Due: func(ctx context.Context) ([]host.File, error) { return f.Due(ctx, h) },
+		Do: func(ctx context.Context, due []host.File) error {
+			if f.Put != nil {
 				return f.Put(ctx, h, due)
-			} else if err == nil {
-				_, err = host.UploadAll(ctx, h, due)
 			}
+			_, err := host.UploadAll(ctx, h, due)
 			return err
 		},
-		Explain: func(ctx context.Context) (changes []phase.Change, _ error) {
-			due, err := f.Due(ctx, h)
-			for _, file := range due {
-				changes = append(changes, f.Explain(file))
-			}
-			return changes, err
-		},
-	}
+		Explain: f.Explain,
+	})
 }

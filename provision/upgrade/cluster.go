@@ -84,9 +84,7 @@ func (u *clusterUpgrade) addon(name string) phase.Phase {
 		Do:          u.WithAPI(func(ctx context.Context, client *kube.Client) error { return u.upgradeAddon(ctx, client, name) }),
 		Gate:        []phase.Check{u.addonRolledOut(name)},
 		GateTimeout: daemons.Timeout(u.Session),
-		Explain: func(context.Context) ([]phase.Change, error) {
-			return []phase.Change{{Kind: phase.ChangeObject, Name: name, Text: "of kubeadm " + u.Cluster.Spec.Kubernetes.Version}}, nil
-		},
+		Explain:     phase.Explains(phase.Change{Kind: phase.ChangeObject, Name: name, Text: "of kubeadm " + u.Cluster.Spec.Kubernetes.Version}),
 	}
 }
 

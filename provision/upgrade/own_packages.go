@@ -6,6 +6,7 @@ import (
 
 	"github.com/ha-install/ha-install/inventory"
 	"github.com/ha-install/ha-install/provision/hostpkg"
+	"github.com/ha-install/ha-install/provision/internal/steps"
 	"github.com/ha-install/ha-install/provision/node"
 	"github.com/ha-install/ha-install/provision/phase"
 )
@@ -23,19 +24,11 @@ func (u *clusterUpgrade) downloadOwnPackages() []phase.Stage {
 
 // ownPackages is a step of upgrading Kubernetes with an adopted host's package manager.
 func (u *clusterUpgrade) ownPackages(ih inventory.Host, name string, mode hostpkg.Mode, text string) phase.Phase {
-	return phase.Phase{
-		Name: name, Host: ih.Name,
-		Done: func(ctx context.Context) (bool, error) {
-			older, err := node.OlderKubernetes(ctx, u.Kit, ih)
-			return len(older) == 0, err
+	return steps.Over(phase.Phase{Name: name, Host: ih.Name}, steps.Items[string]{
+		Due: func(ctx context.Context) ([]string, error) { return node.OlderKubernetes(ctx, u.Kit, ih) },
+		Do:  func(ctx context.Context, _ []string) error { return node.UpgradeKubernetes(ctx, u.Kit, ih, mode) },
+		Explain: func(name string) phase.Change {
+			return phase.Change{Kind: phase.ChangePackage, Name: name, Text: u.Cluster.Spec.Kubernetes.Version + ", " + text}
 		},
-		Do: func(ctx context.Context) error { return node.UpgradeKubernetes(ctx, u.Kit, ih, mode) },
-		Explain: func(ctx context.Context) (changes []phase.Change, err error) {
-			older, err := node.OlderKubernetes(ctx, u.Kit, ih)
-			for _, name := range older {
-				changes = append(changes, phase.Change{Kind: phase.ChangePackage, Name: name, Text: u.Cluster.Spec.Kubernetes.Version + ", " + text})
-			}
-			return changes, err
-		},
-	}
+	})
 }

@@ -9,10 +9,10 @@ import (
 	"github.com/ha-install/ha-install/provision/bundle"
 	"github.com/ha-install/ha-install/provision/host"
 	"github.com/ha-install/ha-install/provision/hostfiles"
+	"github.com/ha-install/ha-install/provision/internal/steps"
 	"github.com/ha-install/ha-install/provision/layout"
 	"github.com/ha-install/ha-install/provision/node"
 	"github.com/ha-install/ha-install/provision/phase"
-	"github.com/ha-install/ha-install/provision/system"
 )
 
 const stagingRoot = layout.StateDir + "/staged"
@@ -24,17 +24,9 @@ func (u *clusterUpgrade) stageDir() string {
 
 // stageBinaries sends the new binaries to a host, beside the ones that run.
 func (u *clusterUpgrade) stageBinaries(ih inventory.Host) phase.Phase {
-	return node.Sharing(u.Kit, phase.Phase{
-		Name: "stage", Host: ih.Name,
-		Done: func(ctx context.Context) (bool, error) {
-			waiting, err := u.unstaged(ctx, ih)
-			return err == nil && len(waiting) == 0, err
-		},
-		Do: func(ctx context.Context) error {
-			waiting, err := u.unstaged(ctx, ih)
-			if err != nil {
-				return err
-			}
+	return node.Sharing(u.Kit, steps.Over(phase.Phase{Name: "stage", Host: ih.Name}, steps.Items[bundle.Item]{
+		Due: func(ctx context.Context) ([]bundle.Item, error) { return u.unstaged(ctx, ih) },
+		Do: func(ctx context.Context, waiting []bundle.Item) error {
 			h, err := node.SoftwareHost(u.Kit, ih, node.RunsEtcd(u.Kit, ih))
 			if err != nil {
 				return err
@@ -46,21 +38,16 @@ func (u *clusterUpgrade) stageBinaries(ih inventory.Host) phase.Phase {
 			}
 			return hostfiles.Put(ctx, h, files)
 		},
-		Explain: func(ctx context.Context) ([]phase.Change, error) {
-			waiting, err := u.unstaged(ctx, ih)
-			var changes []phase.Change
-			for _, item := range waiting {
-				changes = append(changes, phase.Change{
-					Kind:  phase.ChangeBinary,
-					Name:  path.Join(u.stageDir(), item.Dest),
-					Text:  item.Version,
-					New:   true,
-					Bytes: item.Size,
-				})
+		Explain: func(item bundle.Item) phase.Change {
+			return phase.Change{
+				Kind:  phase.ChangeBinary,
+				Name:  path.Join(u.stageDir(), item.Dest),
+				Text:  item.Version,
+				New:   true,
+				Bytes: item.Size,
 			}
-			return changes, err
 		},
-	})
+	}))
 }
 
 // unstaged returns the binaries to replace that are not yet staged on the host.
@@ -89,20 +76,16 @@ func (u *clusterUpgrade) unstaged(ctx context.Context, ih inventory.Host) ([]bun
 // removeStaged removes the staging directory once everything is installed.
 func (u *clusterUpgrade) removeStaged(ih inventory.Host) phase.Phase {
 	h := u.On(ih.Name)
-	explain := func() []phase.Change { return []phase.Change{{Kind: phase.ChangeClean, Name: stagingRoot}} }
+	clean := phase.Change{Kind: phase.ChangeClean, Name: stagingRoot}
 	return phase.Phase{
 		Name: "tidy", Host: ih.Name,
 		Done: func(ctx context.Context) (bool, error) {
 			seen, err := h.Stat(ctx, stagingRoot)
 			return len(seen) == 0, err
 		},
-		Do: func(ctx context.Context) error {
-			return system.RunAll(ctx, h, []string{"rm", "-rf", stagingRoot})
-		},
+		Do:      steps.Run(h, "rm", "-rf", stagingRoot),
 		After:   []string{"stage"},
-		Explain: func(context.Context) ([]phase.Change, error) { return explain(), nil },
-		Foresee: func(context.Context, []string) (phase.State, []phase.Change, error) {
-			return phase.ToChange, explain(), nil
-		},
+		Explain: phase.Explains(clean),
+		Foresee: steps.Foresees(phase.ToChange, clean),
 	}
 }

@@ -27,6 +27,7 @@ var layers = []string{
 	"autobackup kubeconfig history debuginfo audit",
 
 	// Steps that workflows share.
+	"provision/internal/keep",
 	"status etcddata snapshot liveness",
 	"provision/internal/rejoin provision/internal/hold",
 	"controlplane podnetwork kubeletcert",
@@ -43,7 +44,7 @@ var layers = []string{
 	"provision/internal/declared",
 	"provision/node/internal/spread upstream addonsource hostpkg boot copies relay preflight netpolicy clusterdns schedule versions haproxy",
 	"firewall hostfacts linkprobe provision/internal/helm",
-	"backup hostfiles sshhost provision/internal/staticpod provision/internal/keyring",
+	"provision/internal/steps backup hostfiles sshhost provision/internal/staticpod provision/internal/keyring",
 	"layout system sshconn provision/internal/look",
 	"kubehost provision/internal/hostio provision/internal/netplugin provision/internal/admission provision/internal/unlisted provision/internal/workload provision/internal/diagnose",
 	"host etcd kube provision/internal/dependents provision/internal/drift provision/restore/internal/atrest",

@@ -11,6 +11,7 @@ import (
 	"github.com/ha-install/ha-install/provision/internal/netplugin"
 	"github.com/ha-install/ha-install/provision/internal/rehearse"
 	"github.com/ha-install/ha-install/provision/internal/repoint"
+	"github.com/ha-install/ha-install/provision/internal/steps"
 	"github.com/ha-install/ha-install/provision/kube"
 	"github.com/ha-install/ha-install/provision/netpolicy"
 	"github.com/ha-install/ha-install/provision/phase"
@@ -35,9 +36,7 @@ func (m *move) restartProxies() phase.Phase {
 	restart := phase.Change{Kind: phase.ChangeRestart, Name: "DaemonSet kube-system/" + kube.KubeProxy, Text: "one node at a time; Services keep working"}
 	return phase.Phase{
 		Name: kube.KubeProxy, After: []string{"configmaps"}, Explain: phase.Explains(restart),
-		Foresee: func(context.Context, []string) (phase.State, []phase.Change, error) {
-			return phase.NotKnown, []phase.Change{restart}, nil
-		},
+		Foresee: steps.Foresees(phase.NotKnown, restart),
 		Done: session.FromAPI(m.Session, func(ctx context.Context, client *kube.Client) (bool, error) {
 			stale, err := client.StaleProxies(ctx)
 			return !stale, err

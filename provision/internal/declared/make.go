@@ -8,6 +8,7 @@ import (
 
 	"github.com/ha-install/ha-install/provision/host"
 	"github.com/ha-install/ha-install/provision/hostfiles"
+	"github.com/ha-install/ha-install/provision/internal/steps"
 	"github.com/ha-install/ha-install/provision/phase"
 	"github.com/ha-install/ha-install/provision/system"
 )
@@ -21,27 +22,16 @@ func Step(name string, h host.Host, declare func(context.Context) (Set, error), 
 		}
 		return s.Read(ctx, h)
 	}
-	return phase.Phase{
-		Name: name, Host: h.Name(),
-		Done: func(ctx context.Context) (bool, error) {
-			is, err := read(ctx)
-			return err == nil && is.Done(), err
-		},
-		Do: func(ctx context.Context) error {
-			s, err := declare(ctx)
-			if err != nil {
-				return err
-			}
-			return s.Make(ctx, h)
-		},
-		Explain: func(ctx context.Context) ([]phase.Change, error) {
-			is, err := read(ctx)
-			if err != nil {
-				return nil, err
-			}
-			return explain(ctx, is)
-		},
+	p := steps.With(phase.Phase{Name: name, Host: h.Name()}, steps.Work[State]{Read: read, Done: State.Done, Explain: explain})
+	// Make reads the host itself.
+	p.Do = func(ctx context.Context) error {
+		s, err := declare(ctx)
+		if err != nil {
+			return err
+		}
+		return s.Make(ctx, h)
 	}
+	return p
 }
 
 // Make makes a host as declared. It records the changed files until their readers have loaded them, so

@@ -52,14 +52,15 @@ func records(s *session.Session, ih inventory.Host, contents map[string][]byte) 
 		files = append(files, host.File{Path: path, Mode: 0o600, Content: contents[path], Secret: true})
 	}
 	return s.FileStep("records", ih, session.Files{
-		Due: func(ctx context.Context, h host.Host) ([]host.File, error) { return differing(ctx, h, files) },
+		Due: func(ctx context.Context, h host.Host) ([]host.File, error) { return Differing(ctx, h, files) },
 		Explain: func(f host.File) phase.Change {
 			return phase.Change{Kind: phase.ChangeFile, Name: f.Path, Text: "the other masters' record of unfinished work", Withheld: phase.WithheldSecret}
 		},
 	})
 }
 
-func differing(ctx context.Context, h host.Reader, files []host.File) ([]host.File, error) {
+// Differing returns the files that a host lacks, or has otherwise.
+func Differing(ctx context.Context, h host.Reader, files []host.File) ([]host.File, error) {
 	paths, err := hostfiles.Differing(ctx, h, files)
 	return slices.DeleteFunc(slices.Clone(files), func(f host.File) bool { return !slices.Contains(paths, f.Path) }), err
 }
@@ -72,7 +73,7 @@ func InstallCAs(s *session.Session, ih inventory.Host, next *pki.CASet) phase.Ph
 		return f.Path == keyring.SigningPath || f.Path == keyring.PublicPath
 	})
 	p := s.FileStep("certificates", ih, session.Files{
-		Due: func(ctx context.Context, h host.Host) ([]host.File, error) { return differing(ctx, h, files) },
+		Due: func(ctx context.Context, h host.Host) ([]host.File, error) { return Differing(ctx, h, files) },
 		Put: func(ctx context.Context, h host.Host, due []host.File) error {
 			return controlplane.SwapFiles(ctx, h, ih, due, controlplane.RestartNothing)
 		},
