@@ -13,6 +13,7 @@ import (
 	"github.com/ha-install/ha-install/provision/host"
 	"github.com/ha-install/ha-install/provision/internal/gatekeeper"
 	"github.com/ha-install/ha-install/provision/internal/hold"
+	"github.com/ha-install/ha-install/provision/internal/rejoin"
 	"github.com/ha-install/ha-install/provision/kube"
 	"github.com/ha-install/ha-install/provision/layout"
 	"github.com/ha-install/ha-install/provision/node"
@@ -72,7 +73,7 @@ func (r *comeback) begin(ctx context.Context) (err error) {
 	}
 	member := slices.ContainsFunc(v.Members, func(m quorum.Member) bool { return m.Name == r.Host.Name && m.Role != quorum.NoRole })
 	r.removed = isNode(r.Host) && !r.Facts[r.Host.Name].Node || isMaster(r.Host) && !r.urgent && !member
-	goOnWithoutBare(r.Kit, r.Host.Name)
+	rejoin.GoOnWithoutBare(r.Kit, r.Cluster.Spec.Hosts, r.Host.Name)
 	return nil
 }
 
@@ -82,16 +83,6 @@ func (r *comeback) refuseBare() error {
 		run = "ha-install replace INVENTORY " + r.Host.Name
 	}
 	return &failure.ConflictError{What: r.Host.Name + " has no files of the cluster", Why: "it was reinstalled, or has never joined", Run: run + ", which joins it"}
-}
-
-// goOnWithoutBare leaves out the hosts that have not joined, or were reinstalled. Their repair comes afterwards.
-func goOnWithoutBare(k *node.Kit, except ...string) {
-	_, bare := k.SplitByInService(k.Remaining(k.Cluster.Spec.Hosts))
-	for _, ih := range bare {
-		if !slices.Contains(except, ih.Name) && (isNode(ih) || !k.Facts[ih.Name].Balances) {
-			k.GoOnWithout(ih.Name, "it is not part of the cluster")
-		}
-	}
 }
 
 func (r *comeback) start() []phase.Stage {

@@ -96,7 +96,7 @@ func (c *wholeCluster) survey(ctx context.Context) error {
 	if !c.Established {
 		return &failure.ConflictError{What: "there is no cluster on the hosts of the inventory", Why: "no master is marked as part of it", Run: "ha-install status INVENTORY"}
 	}
-	goOnWithoutBare(c.Kit)
+	rejoin.GoOnWithoutBare(c.Kit, c.Cluster.Spec.Hosts)
 	return nil
 }
 

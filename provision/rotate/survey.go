@@ -13,6 +13,7 @@ import (
 	"github.com/ha-install/ha-install/provision/controlplane"
 	"github.com/ha-install/ha-install/provision/failure"
 	"github.com/ha-install/ha-install/provision/host"
+	"github.com/ha-install/ha-install/provision/internal/rejoin"
 	"github.com/ha-install/ha-install/provision/kubehost"
 	"github.com/ha-install/ha-install/provision/node"
 	"github.com/ha-install/ha-install/provision/pki"
@@ -69,14 +70,7 @@ func (r *rotation) requireWholeCluster() error {
 	if err := controlplane.RequireSpareMaster(r.Session, "a rotation"); err != nil {
 		return err
 	}
-	if _, bare := r.SplitByInService(r.Cluster.Nodes()); len(bare) > 0 {
-		return &failure.ConflictError{
-			What: "these hosts belong to no running cluster yet: " + strings.Join(inventory.HostNames(bare), ", "),
-			Why:  "a rotation does not join hosts",
-			Run:  "ha-install apply INVENTORY, or remove them from the inventory",
-		}
-	}
-	return nil
+	return rejoin.RequireJoined(r.Kit, "a rotation does not join hosts", "ha-install apply INVENTORY, or remove them from the inventory")
 }
 
 // readRecords returns the masters' rotation, or nil. Unlike the gatekeeper, it fails for a damaged record.

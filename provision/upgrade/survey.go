@@ -5,7 +5,7 @@ import (
 	"context"
 	"crypto/sha256"
 	"fmt"
-	"strings"
+	"slices"
 	"sync"
 
 	corev1 "k8s.io/api/core/v1"
@@ -20,6 +20,7 @@ import (
 	"github.com/ha-install/ha-install/provision/host"
 	"github.com/ha-install/ha-install/provision/internal/fetch"
 	"github.com/ha-install/ha-install/provision/internal/kubeletflags"
+	"github.com/ha-install/ha-install/provision/internal/rejoin"
 	"github.com/ha-install/ha-install/provision/internal/safeguard"
 	"github.com/ha-install/ha-install/provision/kube"
 	"github.com/ha-install/ha-install/provision/layout"
@@ -100,20 +101,11 @@ func (u *clusterUpgrade) decide(ctx context.Context) (err error) {
 
 // checkUpgradable rejects an inventory with nodes that have not joined.
 func checkUpgradable(nodes []inventory.Host, facts map[string]node.HostFacts) error {
-	var bare []string
-	for _, h := range nodes {
-		if f := facts[h.Name]; h.Role == inventory.RoleControlPlane && !f.Marker.Established || !f.Node {
-			bare = append(bare, h.Name)
-		}
-	}
-	if len(bare) == 0 {
-		return nil
-	}
-	return &failure.ConflictError{
-		What: "these hosts belong to no running cluster yet: " + strings.Join(bare, ", "),
-		Why:  "an upgrade does not create a cluster or join hosts",
-		Run:  "ha-install apply INVENTORY with the version that the cluster has now, then ha-install upgrade INVENTORY",
-	}
+	bare := slices.DeleteFunc(slices.Clone(nodes), func(h inventory.Host) bool {
+		return facts[h.Name].Node && (h.Role != inventory.RoleControlPlane || facts[h.Name].Marker.Established)
+	})
+	return rejoin.RefuseBare(bare, "an upgrade does not create a cluster or join hosts",
+		"ha-install apply INVENTORY with the version that the cluster has now, then ha-install upgrade INVENTORY")
 }
 
 // checkVersionSkew rejects a downgrade, a skipped minor version, and a kubelet too far behind.

@@ -98,7 +98,7 @@ func (m *move) explainFile(f host.File) phase.Change {
 
 // staleKubeconfigs returns a node's kubeconfigs with the endpoint, if they lead elsewhere. Those that
 // lead to a master's own API server stay.
-func (m *move) staleKubeconfigs(ctx context.Context, ih inventory.Host, h host.Reader) (files []host.File, _ error) {
+func (m *move) staleKubeconfigs(ctx context.Context, ih inventory.Host, h host.Host) (files []host.File, _ error) {
 	paths := []string{kubehost.KubeletConf}
 	if ih.Role == inventory.RoleControlPlane {
 		paths = append(paths, kubehost.AdminConf, kubehost.SuperAdminConf)

@@ -1,6 +1,7 @@
 package migrate
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -9,16 +10,17 @@ import (
 	"slices"
 	"strconv"
 	"strings"
-	"sync"
 
 	"github.com/ha-install/ha-install/inventory"
-	"github.com/ha-install/ha-install/provision/controlplane"
 	"github.com/ha-install/ha-install/provision/failure"
 	"github.com/ha-install/ha-install/provision/host"
 	"github.com/ha-install/ha-install/provision/internal/fetch"
 	"github.com/ha-install/ha-install/provision/internal/gatekeeper"
 	"github.com/ha-install/ha-install/provision/internal/hostio"
+	"github.com/ha-install/ha-install/provision/internal/rejoin"
 	"github.com/ha-install/ha-install/provision/internal/repoint"
+	"github.com/ha-install/ha-install/provision/layout"
+	"github.com/ha-install/ha-install/provision/session"
 	"github.com/ha-install/ha-install/provision/state"
 	"github.com/ha-install/ha-install/templates"
 )
@@ -176,19 +178,9 @@ func refuseChange(from running, c *inventory.Cluster) error {
 // requireAllJoined lets an interrupted change go on without bare workers, because apply joins none until then.
 func (m *move) requireAllJoined() error {
 	if m.Admission().Has(gatekeeper.EndpointChange) {
-		_, bare := m.SplitByInService(m.Cluster.Workers())
-		for _, ih := range bare {
-			m.GoOnWithout(ih.Name, "it is not part of the cluster")
-		}
+		rejoin.GoOnWithoutBare(m.Kit, m.Cluster.Workers())
 	}
-	if _, bare := m.SplitByInService(m.Remaining(m.Cluster.Nodes())); len(bare) > 0 {
-		return &failure.ConflictError{
-			What: "these hosts belong to no running cluster yet: " + strings.Join(inventory.HostNames(bare), ", "),
-			Why:  "a change of the endpoint does not join nodes",
-			Run:  "remove them from the inventory for now; ha-install apply INVENTORY joins them afterwards",
-		}
-	}
-	return nil
+	return rejoin.RequireJoined(m.Kit, "a change of the endpoint does not join nodes", rejoin.JoinLater)
 }
 
 // requireNobodyCutOff refuses local balancers while a Node would get none.
@@ -204,20 +196,9 @@ func (m *move) requireNobodyCutOff(ctx context.Context) error {
 }
 
 // readKubeconfigs finds the nodes' files that lack the endpoint.
-func (m *move) readKubeconfigs(ctx context.Context) error {
-	var mu sync.Mutex
-	m.kubeconfigs = map[string][]host.File{}
-	return m.Each(ctx, m.Cluster.Nodes(), func(ctx context.Context, ih inventory.Host, h host.Host) error {
-		files, err := m.staleKubeconfigs(ctx, ih, h)
-		if err != nil {
-			return failure.OnHost(ih.Name, err)
-		}
-		owed, err := controlplane.RestartOwed(ctx, h)
-		mu.Lock()
-		defer mu.Unlock()
-		if len(files) > 0 || owed && m.change != nil {
-			m.kubeconfigs[ih.Name] = files
-		}
-		return err
-	})
+func (m *move) readKubeconfigs(ctx context.Context) (err error) {
+	m.kubeconfigs, err = session.Gather(ctx, m.Session, m.Cluster.Nodes(), m.staleKubeconfigs)
+	owed, unseen := session.Gather(ctx, m.Session, m.Cluster.Nodes(), hostio.Has(layout.RestartOwedFile))
+	maps.DeleteFunc(m.kubeconfigs, func(name string, files []host.File) bool { return len(files) == 0 && (!owed[name] || m.change == nil) })
+	return cmp.Or(err, unseen)
 }

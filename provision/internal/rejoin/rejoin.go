@@ -1,5 +1,5 @@
 // Package rejoin has the steps that let a master join while an operation is unfinished. Those
-// operations use them too.
+// operations use them too, and its rules for hosts that have not joined.
 package rejoin
 
 import (

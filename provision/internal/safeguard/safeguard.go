@@ -5,9 +5,7 @@ package safeguard
 
 import (
 	"context"
-	"errors"
 	"fmt"
-	"io/fs"
 	"slices"
 	"strings"
 	"sync"
@@ -144,20 +142,15 @@ func keepsContainerd(ctx context.Context, s *session.Session) error {
 	if len(emptied) == 0 {
 		return nil
 	}
-	var mu sync.Mutex
+	texts, err := session.Gather(ctx, s, s.Connected(s.Cluster.Nodes()), func(ctx context.Context, _ inventory.Host, h host.Host) ([]byte, error) {
+		return hostio.ReadOptional(ctx, h, templates.ContainerdConfigPath)
+	})
 	var lost []string
-	err := s.Each(ctx, s.Connected(s.Cluster.Nodes()), func(ctx context.Context, _ inventory.Host, h host.Host) error {
-		text, err := h.ReadFile(ctx, templates.ContainerdConfigPath)
-		if err != nil && !errors.Is(err, fs.ErrNotExist) {
-			return err
-		}
-		mu.Lock()
-		defer mu.Unlock()
+	for _, text := range texts {
 		for _, path := range tablesOfOurs(text, emptied) {
 			lost = appendNew(lost, place(s.Cluster, path)+" is empty")
 		}
-		return nil
-	})
+	}
 	if err != nil || len(lost) == 0 {
 		return err
 	}

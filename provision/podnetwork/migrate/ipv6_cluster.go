@@ -6,7 +6,6 @@ import (
 	"errors"
 	"slices"
 	"strings"
-	"sync"
 
 	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
@@ -26,6 +25,7 @@ import (
 	"github.com/ha-install/ha-install/provision/phase"
 	"github.com/ha-install/ha-install/provision/podnetwork"
 	"github.com/ha-install/ha-install/provision/preflight"
+	"github.com/ha-install/ha-install/provision/session"
 	"github.com/ha-install/ha-install/templates/flannel"
 	"github.com/ha-install/ha-install/templates/timing"
 )
@@ -47,22 +47,21 @@ func (a *addition) probeIPv6() phase.Phase {
 
 // mastersTurns come first: a controller-manager with one network exits when it sees a Node with two subnets.
 func (a *addition) mastersTurns(ctx context.Context) ([]phase.Stage, error) {
-	var mu sync.Mutex
 	r := controlplane.Rollout{Files: map[string][]host.File{}, Explain: func(f host.File) phase.Change {
 		return phase.Change{Kind: phase.ChangeFile, Name: f.Path, Text: "with both families; the cluster keeps " + a.Cluster.Spec.Network.IPv6.ServiceCIDR + " for good"}
 	}}
 	for _, component := range []string{certs.APIServer, certs.ControllerManager} {
-		if err := a.Each(ctx, a.Cluster.ControlPlanes(), func(ctx context.Context, ih inventory.Host, h host.Host) error {
-			files, err := controlplane.EditManifest(ctx, h, component, func(pod *corev1.Pod) error {
+		edited, err := session.Gather(ctx, a.Session, a.Cluster.ControlPlanes(), func(ctx context.Context, _ inventory.Host, h host.Host) ([]host.File, error) {
+			return controlplane.EditManifest(ctx, h, component, func(pod *corev1.Pod) error {
 				pod.Spec.Containers[0].Command = withNetworks(pod.Spec.Containers[0].Command, a.Cluster)
 				return nil
 			})
-			mu.Lock()
-			defer mu.Unlock()
-			r.Files[ih.Name] = append(r.Files[ih.Name], files...)
-			return failure.OnHost(ih.Name, err)
-		}); err != nil {
+		})
+		if err != nil {
 			return nil, err
+		}
+		for name, files := range edited {
+			r.Files[name] = append(r.Files[name], files...)
 		}
 	}
 	return r.Stages(ctx, a.Kit)

@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"net/netip"
 	"slices"
-	"strings"
 
 	corev1 "k8s.io/api/core/v1"
 	networkingv1 "k8s.io/api/networking/v1"
@@ -15,6 +14,7 @@ import (
 
 	"github.com/ha-install/ha-install/inventory"
 	"github.com/ha-install/ha-install/provision/failure"
+	"github.com/ha-install/ha-install/provision/internal/rejoin"
 	"github.com/ha-install/ha-install/provision/internal/unlisted"
 	"github.com/ha-install/ha-install/provision/kube"
 	"github.com/ha-install/ha-install/provision/netpolicy"
@@ -33,14 +33,7 @@ func (m *move) requireWholeCluster() error {
 			Run: "for Cilium, write spec.network.cni.plugin: cilium, then the same command again. With a pod network of yours, only a new cluster can have IPv6",
 		}
 	}
-	if _, bare := m.SplitByInService(m.Cluster.Nodes()); len(bare) > 0 {
-		return &failure.ConflictError{
-			What: "these hosts belong to no running cluster yet: " + strings.Join(inventory.HostNames(bare), ", "),
-			Why:  "a change of the pod network does not join nodes",
-			Run:  "remove them from the inventory for now; ha-install apply INVENTORY joins them afterwards",
-		}
-	}
-	return nil
+	return rejoin.RequireJoined(m.Kit, "a change of the pod network does not join nodes", rejoin.JoinLater)
 }
 
 // refusals reports all at once.

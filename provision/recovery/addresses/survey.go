@@ -17,6 +17,7 @@ import (
 	"github.com/ha-install/ha-install/provision/host"
 	"github.com/ha-install/ha-install/provision/internal/gatekeeper"
 	"github.com/ha-install/ha-install/provision/internal/hostio"
+	"github.com/ha-install/ha-install/provision/internal/rejoin"
 	"github.com/ha-install/ha-install/provision/node"
 	"github.com/ha-install/ha-install/provision/phase"
 	"github.com/ha-install/ha-install/provision/quorum"
@@ -75,12 +76,7 @@ func (c *change) survey(ctx context.Context) error {
 		c.MovedFrom = append(c.MovedFrom, texts(h.former)...)
 	}
 	c.whole = c.Only(func(inventory.Host) bool { return true })
-	_, bare := c.SplitByInService(c.Cluster.Spec.Hosts)
-	for _, ih := range bare {
-		if ih.Role != inventory.RoleLoadBalancer || !c.Facts[ih.Name].Balances {
-			c.GoOnWithout(ih.Name, "it is not part of the cluster")
-		}
-	}
+	rejoin.GoOnWithoutBare(c.Kit, c.Cluster.Spec.Hosts)
 	if c.idle() {
 		return c.refuseDuringRestore()
 	}
