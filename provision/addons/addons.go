@@ -115,16 +115,12 @@ func (r *run) prune() phase.Phase {
 			defer cancel()
 			return r.removeLeftovers(ctx)
 		},
-		Explain: func(ctx context.Context) (changes []phase.Change, err error) {
-			o, err := r.lookAhead(ctx)
-			if err != nil {
-				return nil, err
-			}
+		Explain: steps.Asking(r.lookAhead, func(_ context.Context, o *outlook) (changes []phase.Change, _ error) {
 			for _, i := range o.leftovers {
 				changes = append(changes, i.explain()...)
 			}
 			return changes, nil
-		},
+		}),
 	}
 	for _, a := range r.Addons {
 		p.After = append(p.After, "addon-"+a.Name)

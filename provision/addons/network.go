@@ -5,6 +5,7 @@ import (
 
 	"github.com/ha-install/ha-install/provision/addonsource"
 	"github.com/ha-install/ha-install/provision/internal/netplugin"
+	"github.com/ha-install/ha-install/provision/internal/steps"
 	"github.com/ha-install/ha-install/provision/kube"
 	"github.com/ha-install/ha-install/provision/node"
 	"github.com/ha-install/ha-install/provision/phase"
@@ -14,11 +15,7 @@ import (
 // InstallNetwork keeps the chart of spec.network.cni as an addon's is kept. It does not wait for the
 // chart's pods: the nodes for them may be dead, or have yet to join.
 func InstallNetwork(k *node.Kit, name string, chart func(context.Context) (*addonsource.Source, error)) phase.Phase {
-	read := func(ctx context.Context) (*installation, error) {
-		a, err := chart(ctx)
-		if err != nil {
-			return nil, err
-		}
+	read := steps.Asking(chart, func(ctx context.Context, a *addonsource.Source) (*installation, error) {
 		c, err := open(ctx, k.Session)
 		if err != nil {
 			return nil, err
@@ -26,16 +23,10 @@ func InstallNetwork(k *node.Kit, name string, chart func(context.Context) (*addo
 		in := c.installationOf(a, Consent{})
 		in.network = true
 		return in, nil
-	}
+	})
 	return phase.Phase{
 		Name: name, After: []string{"init"},
-		Done: func(ctx context.Context) (bool, error) {
-			in, err := read(ctx)
-			if err != nil {
-				return false, err
-			}
-			return in.has(ctx, in.addon)
-		},
+		Done: steps.Asking(read, func(ctx context.Context, in *installation) (bool, error) { return in.has(ctx, in.addon) }),
 		Do: func(ctx context.Context) error {
 			ctx, cancel := context.WithTimeout(ctx, timing.RestartTimeout)
 			defer cancel()
@@ -45,16 +36,12 @@ func InstallNetwork(k *node.Kit, name string, chart func(context.Context) (*addo
 			}
 			return in.run(ctx)
 		},
-		Explain: func(ctx context.Context) ([]phase.Change, error) {
-			in, err := read(ctx)
-			if err != nil {
-				return nil, err
-			}
+		Explain: steps.Asking(read, func(ctx context.Context, in *installation) ([]phase.Change, error) {
 			if !in.record.Installed {
 				return explainNetwork(in.addon), nil
 			}
 			return (&run{Kit: k}).explainInstall(ctx, in.addon, explainNetwork(in.addon)[0])
-		},
+		}),
 		Foresee: func(ctx context.Context, _ []string) (phase.State, []phase.Change, error) {
 			a, err := chart(ctx)
 			if err != nil {

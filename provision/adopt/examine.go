@@ -5,19 +5,20 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"maps"
 	"slices"
 	"strings"
 
 	corev1 "k8s.io/api/core/v1"
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
-	"k8s.io/client-go/kubernetes"
 	"sigs.k8s.io/yaml"
 
 	"github.com/ha-install/ha-install/inventory"
 	"github.com/ha-install/ha-install/provision/host"
 	"github.com/ha-install/ha-install/provision/internal/handedit"
 	"github.com/ha-install/ha-install/provision/internal/hostio"
+	"github.com/ha-install/ha-install/provision/kube"
 	"github.com/ha-install/ha-install/provision/kubehost"
 	"github.com/ha-install/ha-install/provision/layout"
 	"github.com/ha-install/ha-install/provision/node"
@@ -33,7 +34,7 @@ type stored struct {
 	nodes                   []corev1.Node
 }
 
-func readStored(ctx context.Context, client kubernetes.Interface) (s stored, err error) {
+func readStored(ctx context.Context, client *kube.Client) (s stored, err error) {
 	for _, m := range []struct {
 		node.ComponentConfig
 		into *[]byte
@@ -105,27 +106,16 @@ exit 0
 
 // examine reads the cluster and the hosts that answer. It changes nothing.
 func examine(ctx context.Context, s *session.Session) (*examination, error) {
-	client, err := s.AnyAPI(ctx)
+	found, err := session.FromAPI(s, readStored)(ctx)
 	if err != nil {
 		return nil, err
 	}
-	e := &examination{cluster: s.Cluster, hosts: map[string]*foundHost{}}
-	if e.stored, err = readStored(ctx, client); err != nil {
-		return nil, err
-	}
-	nodes := s.Connected(s.Cluster.Nodes())
-	for _, ih := range nodes {
-		e.hosts[ih.Name] = &foundHost{Host: ih}
-	}
-	err = s.Each(ctx, nodes, func(ctx context.Context, ih inventory.Host, h host.Host) error {
-		return e.hosts[ih.Name].read(ctx, s.Cluster, h)
+	hosts, err := session.Gather(ctx, s, s.Connected(s.Cluster.Nodes()), func(ctx context.Context, ih inventory.Host, h host.Host) (*foundHost, error) {
+		f := &foundHost{Host: ih}
+		return f, f.read(ctx, s.Cluster, h)
 	})
-	for name, f := range e.hosts {
-		if !f.Node {
-			delete(e.hosts, name)
-		}
-	}
-	return e, err
+	maps.DeleteFunc(hosts, func(_ string, f *foundHost) bool { return !f.Node })
+	return &examination{cluster: s.Cluster, stored: found, hosts: hosts}, err
 }
 
 func (f *foundHost) read(ctx context.Context, c *inventory.Cluster, h host.Host) (err error) {

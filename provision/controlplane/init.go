@@ -16,6 +16,7 @@ import (
 	"github.com/ha-install/ha-install/provision/etcd"
 	"github.com/ha-install/ha-install/provision/gate"
 	"github.com/ha-install/ha-install/provision/host"
+	"github.com/ha-install/ha-install/provision/internal/hostio"
 	"github.com/ha-install/ha-install/provision/kube"
 	"github.com/ha-install/ha-install/provision/kubehost"
 	"github.com/ha-install/ha-install/provision/layout"
@@ -151,21 +152,12 @@ func checkInitResumable(ctx context.Context, k *node.Kit, cause error) error {
 
 // requireNoOtherEtcd fails if any master other than ih has an etcd manifest or etcd data.
 func requireNoOtherEtcd(ctx context.Context, s *session.Session, ih inventory.Host) error {
-	var others []inventory.Host
-	for _, m := range s.Cluster.ControlPlanes() {
-		if m.Name != ih.Name {
-			others = append(others, m)
-		}
-	}
-	return s.Each(ctx, others, func(ctx context.Context, _ inventory.Host, h host.Host) error {
-		seen, err := h.Stat(ctx, layout.EtcdManifest, layout.EtcdMemberDir)
-		if err != nil {
-			return err
-		}
-		if len(seen) > 0 {
+	return s.Each(ctx, inventory.WithoutHost(s.Cluster, ih.Name).ControlPlanes(), func(ctx context.Context, _ inventory.Host, h host.Host) error {
+		has, err := hostio.Exists(ctx, h, layout.EtcdManifest, layout.EtcdMemberDir)
+		if has {
 			return fmt.Errorf("it has etcd data, and no API server of the cluster answers: this is a cluster that is down, not a new one; run `ha-install status INVENTORY`")
 		}
-		return nil
+		return err
 	})
 }
 

@@ -20,7 +20,6 @@ import (
 	"github.com/ha-install/ha-install/provision/internal/workload"
 	"github.com/ha-install/ha-install/provision/kube"
 	"github.com/ha-install/ha-install/provision/phase"
-	"github.com/ha-install/ha-install/provision/session"
 )
 
 // DefaultWorkloadTimeout is the default time for evicted workloads to become ready again.
@@ -89,13 +88,13 @@ func (d *Drainer) AwaitWorkloads(name string) phase.Phase {
 	change := phase.Change{Kind: phase.ChangeObject, Name: "Node " + name, Text: "the run goes on when the workloads of its evicted pods are as ready as before"}
 	p := phase.Phase{
 		Name: "workloads", Host: name,
-		Done: session.FromAPI(d.Session, func(ctx context.Context, client *kube.Client) (bool, error) {
-			n, err := client.CoreV1().Nodes().Get(ctx, name, metav1.GetOptions{})
+		Done: func(ctx context.Context) (bool, error) {
+			n, err := fetch.Node(ctx, d.Session, name)
 			if apierrors.IsNotFound(err) {
 				return true, nil
 			}
 			return err == nil && n.Annotations[Evicted] == "", err
-		}),
+		},
 		Do: func(ctx context.Context) error {
 			// The workloads of the batch's other Nodes may be what this one's need.
 			if _, err := d.awaitOwed(ctx, name); err != nil {

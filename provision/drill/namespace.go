@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/ha-install/ha-install/provision/kube"
 	"github.com/ha-install/ha-install/provision/phase"
 	"github.com/ha-install/ha-install/templates/timing"
 )
@@ -17,17 +18,13 @@ const namespaceDeleteWait = 30 * time.Second
 
 // createNamespace creates the drill's namespace.
 func (d *drillRun) createNamespace() phase.Phase {
-	return phase.Phase{Name: "namespace", Do: func(ctx context.Context) error {
+	return phase.Phase{Name: "namespace", Do: d.WithAPI(func(ctx context.Context, client *kube.Client) (err error) {
 		d.image = d.probeImage(ctx)
 		ctx, cancel := timing.WithTimeout(ctx, namespaceBudget, timing.SurveyTrips)
 		defer cancel()
-		client, err := d.AnyAPI(ctx)
-		if err != nil {
-			return err
-		}
 		d.namespace, err = client.CreateTempNamespace(ctx, drillNamespace)
 		return err
-	}}
+	})}
 }
 
 // deleteNamespace deletes the drill's namespace, even after an interrupt.

@@ -17,10 +17,9 @@ import (
 	"strings"
 	"time"
 
-	"golang.org/x/sync/errgroup"
-
 	"github.com/ha-install/ha-install/inventory"
 	"github.com/ha-install/ha-install/provision/host"
+	"github.com/ha-install/ha-install/provision/internal/parallel"
 	"github.com/ha-install/ha-install/provision/kube"
 	"github.com/ha-install/ha-install/provision/kubehost"
 	"github.com/ha-install/ha-install/provision/session"
@@ -144,15 +143,9 @@ func answeringBackends(ctx context.Context, s *session.Session, h host.Reader, t
 
 // servedFingerprints makes n handshakes at once.
 func servedFingerprints(ctx context.Context, d kube.Dialer, address string, ca *x509.CertPool, n int) ([]string, error) {
-	served := make([]string, n)
-	var all errgroup.Group
-	for i := range served {
-		all.Go(func() (err error) {
-			served[i], err = ServedFingerprint(ctx, d, address, ca)
-			return err
-		})
-	}
-	return served, all.Wait()
+	return parallel.Try(parallel.All, slices.Repeat([]string{address}, n), func(address string) (string, error) {
+		return ServedFingerprint(ctx, d, address, ca)
+	})
 }
 
 // CheckAllBackendsAnswer checks that ih reaches every master through the endpoint. This detects a

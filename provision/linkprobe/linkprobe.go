@@ -3,21 +3,21 @@
 package linkprobe
 
 import (
+	"bytes"
 	"context"
 	"crypto/rand"
 	_ "embed"
 	"encoding/hex"
 	"fmt"
+	"maps"
 	"net/netip"
 	"slices"
 	"strconv"
 	"strings"
-	"sync"
 	"time"
 
-	"golang.org/x/sync/errgroup"
-
 	"github.com/ha-install/ha-install/provision/host"
+	"github.com/ha-install/ha-install/provision/internal/parallel"
 	"github.com/ha-install/ha-install/templates/timing"
 )
 
@@ -150,23 +150,16 @@ func exchange(ctx context.Context, hosts map[string]host.Reader, orders map[stri
 	defer cancel()
 	token := make([]byte, 4) // tells this round's packets from all others
 	rand.Read(token)
-	var mu sync.Mutex
+	outputs, err := parallel.Try(parallel.All, slices.Sorted(maps.Keys(orders)), func(name string) ([]byte, error) {
+		argv := []string{"perl", "-e", Script, hex.EncodeToString(token), fmt.Sprint(wait.Seconds()), strings.Join(orders[name], " ")}
+		if sources[name].Is6() {
+			argv = append(argv, sources[name].String())
+		}
+		return hosts[name].Query(ctx, argv...)
+	})
 	heard := map[string]bool{}
-	var all errgroup.Group
-	for name, own := range orders {
-		all.Go(func() error {
-			argv := []string{"perl", "-e", Script, hex.EncodeToString(token), fmt.Sprint(wait.Seconds()), strings.Join(own, " ")}
-			if sources[name].Is6() {
-				argv = append(argv, sources[name].String())
-			}
-			out, err := hosts[name].Query(ctx, argv...)
-			mu.Lock()
-			defer mu.Unlock()
-			for id := range strings.FieldsSeq(string(out)) {
-				heard[id] = true
-			}
-			return err
-		})
+	for _, id := range bytes.Fields(bytes.Join(outputs, []byte(" "))) {
+		heard[string(id)] = true
 	}
-	return heard, all.Wait()
+	return heard, err
 }

@@ -19,6 +19,7 @@ import (
 	"github.com/ha-install/ha-install/provision/inputs"
 	"github.com/ha-install/ha-install/provision/internal/keyring"
 	"github.com/ha-install/ha-install/provision/internal/look"
+	"github.com/ha-install/ha-install/provision/internal/steps"
 	"github.com/ha-install/ha-install/provision/kubehost"
 	"github.com/ha-install/ha-install/provision/phase"
 	"github.com/ha-install/ha-install/provision/pki"
@@ -251,30 +252,21 @@ func ReadSecrets(ctx context.Context, h state.FileReader, cluster string, carrie
 
 // PushSecrets puts the CA set and the encryption key on a master.
 func PushSecrets(k *Kit, ih inventory.Host) phase.Phase {
+	h := k.On(ih.Name)
+	wanted := func(ctx context.Context) ([]host.File, error) {
+		_, files, err := SecretFiles(ctx, k, ih)
+		return files, err
+	}
 	return phase.Phase{
 		Name: "certificates", Host: ih.Name,
-		Done: func(ctx context.Context) (bool, error) {
-			h, files, err := SecretFiles(ctx, k, ih)
-			if err != nil {
-				return false, err
-			}
+		Done: steps.Asking(wanted, func(ctx context.Context, files []host.File) (bool, error) {
 			differ, err := hostfiles.Differing(ctx, h, files)
 			return len(differ) == 0, err
-		},
-		Do: func(ctx context.Context) error {
-			h, files, err := SecretFiles(ctx, k, ih)
-			if err != nil {
-				return err
-			}
-			return hostfiles.Put(ctx, h, files)
-		},
-		Explain: func(ctx context.Context) ([]phase.Change, error) {
-			h, files, err := SecretFiles(ctx, k, ih)
-			if err != nil {
-				return nil, err
-			}
+		}),
+		Do: steps.Doing(wanted, func(ctx context.Context, files []host.File) error { return hostfiles.Put(ctx, h, files) }),
+		Explain: steps.Asking(wanted, func(ctx context.Context, files []host.File) ([]phase.Change, error) {
 			return ExplainFiles(ctx, k, h, files)
-		},
+		}),
 	}
 }
 

@@ -26,14 +26,10 @@ import (
 func VerifyDataPath(k *node.Kit) phase.Phase {
 	return phase.Phase{
 		Name: "data-path",
-		Done: func(ctx context.Context) (bool, error) {
+		Done: session.FromAPI(k.Session, func(ctx context.Context, client *kube.Client) (bool, error) {
 			if k.ProbeImage() == "" {
 				phase.Tell(ctx, "the data path between pods was not checked: no image with purpose \"probe\" is in the bundle")
 				return true, nil
-			}
-			client, err := k.AnyAPI(ctx)
-			if err != nil {
-				return false, err
 			}
 			if waits, err := awaitsUserNetwork(ctx, k.Session, client); waits || err != nil {
 				return waits, err
@@ -44,7 +40,7 @@ func VerifyDataPath(k *node.Kit) phase.Phase {
 			}
 			noted, err := client.Noted(ctx, kube.NoteDataPath)
 			return now.coveredBy(noted), err
-		},
+		}),
 		Do: k.WithAPI(func(ctx context.Context, client *kube.Client) error {
 			now, except, err := currentDataPathScope(ctx, k, client)
 			if err != nil {

@@ -15,33 +15,17 @@ import (
 
 // WithAPI hands a step the client of an API server that is ready when the step runs.
 func (s *Session) WithAPI(f func(context.Context, *kube.Client) error) func(context.Context) error {
-	return withClient(s.AnyAPI, f)
+	return steps.Doing(s.AnyAPI, f)
 }
 
 // WithAPIOf hands a step the client of one master's API server.
 func (s *Session) WithAPIOf(ih inventory.Host, f func(context.Context, *kube.Client) error) func(context.Context) error {
-	return withClient(func(ctx context.Context) (*kube.Client, error) { return s.API(ctx, ih) }, f)
-}
-
-func withClient(get func(context.Context) (*kube.Client, error), f func(context.Context, *kube.Client) error) func(context.Context) error {
-	return func(ctx context.Context) error {
-		client, err := get(ctx)
-		if err != nil {
-			return err
-		}
-		return f(ctx, client)
-	}
+	return steps.Doing(func(ctx context.Context) (*kube.Client, error) { return s.API(ctx, ih) }, f)
 }
 
 // FromAPI is WithAPI for a Done or an Explain.
 func FromAPI[T any](s *Session, f func(context.Context, *kube.Client) (T, error)) func(context.Context) (T, error) {
-	return func(ctx context.Context) (none T, _ error) {
-		client, err := s.AnyAPI(ctx)
-		if err != nil {
-			return none, err
-		}
-		return f(ctx, client)
-	}
+	return steps.Asking(s.AnyAPI, f)
 }
 
 // Gather is Each for a question. It returns the answers by host name, without those that failed.

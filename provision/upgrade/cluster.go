@@ -15,6 +15,7 @@ import (
 	"github.com/ha-install/ha-install/provision/kube"
 	"github.com/ha-install/ha-install/provision/node"
 	"github.com/ha-install/ha-install/provision/phase"
+	"github.com/ha-install/ha-install/provision/session"
 	"github.com/ha-install/ha-install/templates/kubeadm"
 )
 
@@ -80,7 +81,7 @@ func (u *clusterUpgrade) uploadConfig() phase.Phase {
 func (u *clusterUpgrade) addon(name string) phase.Phase {
 	return phase.Phase{
 		Name:        name,
-		Done:        func(ctx context.Context) (bool, error) { return u.addonUpToDate(ctx, name) },
+		Done:        session.FromAPI(u.Session, func(ctx context.Context, c *kube.Client) (bool, error) { return u.addonUpToDate(ctx, c, name) }),
 		Do:          u.WithAPI(func(ctx context.Context, client *kube.Client) error { return u.upgradeAddon(ctx, client, name) }),
 		Gate:        []phase.Check{u.addonRolledOut(name)},
 		GateTimeout: daemons.Timeout(u.Session),
@@ -88,11 +89,7 @@ func (u *clusterUpgrade) addon(name string) phase.Phase {
 	}
 }
 
-func (u *clusterUpgrade) addonUpToDate(ctx context.Context, name string) (bool, error) {
-	client, err := u.AnyAPI(ctx)
-	if err != nil {
-		return false, err
-	}
+func (u *clusterUpgrade) addonUpToDate(ctx context.Context, client *kube.Client, name string) (bool, error) {
 	is, err := client.Addon(ctx, name)
 	if apierrors.IsNotFound(err) {
 		return true, nil

@@ -43,7 +43,7 @@ func (u *clusterUpgrade) workAhead(ctx context.Context) (w rehearse.Work, err er
 		}
 	}
 	for _, addon := range []struct{ name, set string }{{kube.CoreDNS, clusterdns.DaemonSet}, {kube.KubeProxy, kube.KubeProxy}} {
-		current, err := u.last().addonUpToDate(ctx, addon.name)
+		current, err := u.last().addon(addon.name).Done(ctx)
 		if err != nil {
 			return w, err
 		}

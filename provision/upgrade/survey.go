@@ -19,6 +19,7 @@ import (
 	"github.com/ha-install/ha-install/provision/gate"
 	"github.com/ha-install/ha-install/provision/host"
 	"github.com/ha-install/ha-install/provision/internal/fetch"
+	"github.com/ha-install/ha-install/provision/internal/hostio"
 	"github.com/ha-install/ha-install/provision/internal/kubeletflags"
 	"github.com/ha-install/ha-install/provision/internal/rejoin"
 	"github.com/ha-install/ha-install/provision/internal/safeguard"
@@ -187,11 +188,9 @@ func (u *clusterUpgrade) inspectNodes(ctx context.Context) (map[string]nodeUpgra
 			if s.emulator, err = state.Emulator(ctx, h); err != nil {
 				return err
 			}
-			marker, err := h.Stat(ctx, layout.EtcdStepFile)
-			if err != nil {
+			if s.inEtcdStep, err = hostio.Exists(ctx, h, layout.EtcdStepFile); err != nil {
 				return err
 			}
-			s.inEtcdStep = len(marker) > 0
 			s.manifests, s.controlPlaneErr = tags, gate.ComponentsRunning(u.Session, ih).Run(ctx)
 		}
 		mu.Lock()

@@ -15,23 +15,13 @@ import (
 
 // Step returns the phase that gives a host the set that declare returns. explain turns what differs into a plan's entries.
 func Step(name string, h host.Host, declare func(context.Context) (Set, error), explain func(context.Context, State) ([]phase.Change, error)) phase.Phase {
-	read := func(ctx context.Context) (State, error) {
-		s, err := declare(ctx)
-		if err != nil {
-			return State{}, err
-		}
-		return s.Read(ctx, h)
+	read := steps.Asking(declare, func(ctx context.Context, s Set) (State, error) { return s.Read(ctx, h) })
+	return phase.Phase{
+		Name: name, Host: h.Name(),
+		Done:    steps.Asking(read, func(_ context.Context, is State) (bool, error) { return is.Done(), nil }),
+		Do:      steps.Doing(declare, func(ctx context.Context, s Set) error { return s.Make(ctx, h) }),
+		Explain: steps.Asking(read, explain),
 	}
-	p := steps.With(phase.Phase{Name: name, Host: h.Name()}, steps.Work[State]{Read: read, Done: State.Done, Explain: explain})
-	// Make reads the host itself.
-	p.Do = func(ctx context.Context) error {
-		s, err := declare(ctx)
-		if err != nil {
-			return err
-		}
-		return s.Make(ctx, h)
-	}
-	return p
 }
 
 // Make makes a host as declared. It records the changed files until their readers have loaded them, so

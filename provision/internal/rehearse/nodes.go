@@ -6,7 +6,6 @@ import (
 	"slices"
 
 	corev1 "k8s.io/api/core/v1"
-	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/ha-install/ha-install/inventory"
 	"github.com/ha-install/ha-install/provision/failure"
@@ -19,14 +18,6 @@ import (
 
 // clusterNodes are all Nodes, listed in the inventory or not.
 type clusterNodes []corev1.Node
-
-func (r *rehearsal) readNodes(ctx context.Context) (clusterNodes, error) {
-	list, err := r.client.CoreV1().Nodes().List(ctx, metav1.ListOptions{})
-	if err != nil {
-		return nil, err
-	}
-	return list.Items, nil
-}
 
 // resumes reports whether an interrupted run of this verb has left a Node drained. A webhook's pods
 // may be waiting for that Node, and only going on brings them back.

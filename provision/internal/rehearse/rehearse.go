@@ -14,6 +14,7 @@ import (
 
 	"github.com/ha-install/ha-install/provision/cordon"
 	"github.com/ha-install/ha-install/provision/etcd"
+	"github.com/ha-install/ha-install/provision/internal/fetch"
 	"github.com/ha-install/ha-install/provision/internal/parallel"
 	"github.com/ha-install/ha-install/provision/kube"
 	"github.com/ha-install/ha-install/provision/phase"
@@ -152,7 +153,7 @@ func ask(ctx context.Context, s *session.Session, w Work) findings {
 		return append(askAll(ctx, questions), unanswered(question{about: "the cluster", needed: w.needsAPI()}, err))
 	}
 	r := &rehearsal{Work: w, session: s, client: client}
-	r.cluster = sync.OnceValues(func() (clusterNodes, error) { return r.readNodes(ctx) })
+	r.cluster = sync.OnceValues(func() (clusterNodes, error) { return fetch.Nodes(ctx, s) })
 	r.stopped = sync.OnceValue(func() map[string]bool { return r.stoppedKubelets(ctx) })
 	return askAll(ctx, append(questions,
 		question{"the Nodes", len(w.Ready) > 0, r.nodes},

@@ -10,6 +10,28 @@ import (
 	"github.com/ha-install/ha-install/provision/system"
 )
 
+// Doing hands a Do or a check what read returns at that moment.
+func Doing[T any](read func(context.Context) (T, error), do func(context.Context, T) error) func(context.Context) error {
+	return func(ctx context.Context) error {
+		is, err := read(ctx)
+		if err != nil {
+			return err
+		}
+		return do(ctx, is)
+	}
+}
+
+// Asking is Doing for a Done or an Explain.
+func Asking[T, R any](read func(context.Context) (T, error), ask func(context.Context, T) (R, error)) func(context.Context) (R, error) {
+	return func(ctx context.Context) (none R, _ error) {
+		is, err := read(ctx)
+		if err != nil {
+			return none, err
+		}
+		return ask(ctx, is)
+	}
+}
+
 // Work is a step whose Done, Do and Explain all follow from one reading, so that a plan and a run
 // cannot disagree. Each of them reads anew, and is called only if that succeeds.
 type Work[T any] struct {
@@ -21,24 +43,8 @@ type Work[T any] struct {
 
 // With returns p with the work.
 func With[T any](p phase.Phase, w Work[T]) phase.Phase {
-	p.Done = func(ctx context.Context) (bool, error) {
-		is, err := w.Read(ctx)
-		return err == nil && w.Done(is), err
-	}
-	p.Do = func(ctx context.Context) error {
-		is, err := w.Read(ctx)
-		if err != nil {
-			return err
-		}
-		return w.Do(ctx, is)
-	}
-	p.Explain = func(ctx context.Context) ([]phase.Change, error) {
-		is, err := w.Read(ctx)
-		if err != nil {
-			return nil, err
-		}
-		return w.Explain(ctx, is)
-	}
+	p.Done = Asking(w.Read, func(_ context.Context, is T) (bool, error) { return w.Done(is), nil })
+	p.Do, p.Explain = Doing(w.Read, w.Do), Asking(w.Read, w.Explain)
 	return p
 }
 

@@ -19,6 +19,7 @@ import (
 	"github.com/ha-install/ha-install/provision/host"
 	"github.com/ha-install/ha-install/provision/internal/gatekeeper"
 	"github.com/ha-install/ha-install/provision/internal/hostio"
+	"github.com/ha-install/ha-install/provision/kube"
 	"github.com/ha-install/ha-install/provision/layout"
 	"github.com/ha-install/ha-install/provision/phase"
 	"github.com/ha-install/ha-install/provision/session"
@@ -91,7 +92,7 @@ func (c *change) leftovers(ctx context.Context, withAPI bool) (text string) {
 		}
 	}
 	if withAPI {
-		objects, unread := c.objectsWithFormer(ctx)
+		objects, unread := session.FromAPI(c.view(c.where(movedHost.serves)).Session, c.objectsWithFormer)(ctx)
 		found, err = append(found, objects...), errors.Join(err, unread)
 	}
 	if len(found) > 0 {
@@ -109,11 +110,7 @@ var searched = []string{
 	"/apis/apps/v1/deployments", "/apis/apps/v1/statefulsets", "/apis/apps/v1/daemonsets", "/apis/batch/v1/cronjobs",
 }
 
-func (c *change) objectsWithFormer(ctx context.Context) (found []string, _ error) {
-	client, err := c.view(c.where(movedHost.serves)).AnyAPI(ctx)
-	if err != nil {
-		return nil, err
-	}
+func (c *change) objectsWithFormer(ctx context.Context, client *kube.Client) (found []string, _ error) {
 	for _, collection := range searched {
 		body, err := client.CoreV1().RESTClient().Get().AbsPath(collection).SetHeader("Accept", "application/json").DoRaw(ctx)
 		var list struct{ Items []json.RawMessage }
