@@ -132,11 +132,18 @@ wait`
 }
 
 // awaitOwnDNS waits until the other nodes have no flows to the DNS of the given ones. A node asks
-// others while its CoreDNS starts, and the manual's limits give those flows two minutes to end.
+// others while its CoreDNS starts. Such a flow ends two minutes after its last use, and a lookup that
+// draws the same port uses it again. So the clients pause meanwhile.
 func awaitOwnDNS(t *testing.T, of []string) {
 	t.Helper()
 	pods := kubectl(t, "-n", "kube-system", "get", "pods", "-l", "k8s-app=kube-dns", "-o", `jsonpath={range .items[*]}{.spec.nodeName} {.status.podIP}{"\n"}{end}`)
-	const script = `while conntrack -L -p udp --dport 53 --reply-src "$0" 2>/dev/null | grep -q .; do sleep 1; done`
+	const script = `flows() { conntrack -L -p udp --dport 53 --reply-src "$0" 2>/dev/null | grep -q .; }
+flows || exit 0
+clients=$(grep -lszxE '/dir/[a-z]+\.log' /proc/[0-9]*/cmdline | cut -d/ -f3)
+trap 'kill -CONT $clients' EXIT
+trap 'exit 1' TERM
+kill -STOP $clients || exit
+while flows; do sleep 1; done`
 	for line := range strings.Lines(pods) {
 		if pod := strings.Fields(line); len(pod) == 2 && slices.Contains(of, pod[0]) {
 			together(t, nodesBut(of), func(ctx context.Context, node string) error {
@@ -156,6 +163,7 @@ func (l *lookups) watch(t *testing.T, what string, off ...string) (judge func())
 	l.await(t, 1, off...)
 	if len(off) > 0 {
 		awaitOwnDNS(t, off)
+		l.await(t, 1, off...) // a lookup that was paused has been logged by then
 	}
 	for _, node := range nodesBut(off) {
 		shell(t, node, "truncate -s 0 "+lookupsDir+"/*.log")
