@@ -118,6 +118,13 @@ func TestMaintenanceAmongOtherVerbs(t *testing.T) {
 			o.must("maintenance begin INVENTORY lb-1")
 			o.refuses("maintenance begin INVENTORY lb-2", o.Current(), "no other balancer is in service")
 		}},
+		{"a new key for Secrets needs no worker", threeMasters, func(t *testing.T, o *Operator) {
+			before, _ := o.World.Host("cp-1").EncryptionKeys()
+			o.must("maintenance begin INVENTORY w-1", "certs rotate-encryption-key INVENTORY", "certs rotate-encryption-key --finish INVENTORY")
+			if after, _ := o.World.Host("cp-1").EncryptionKeys(); len(after) != 1 || after[0] == before[0] {
+				t.Errorf("the keys were %q, and are %q", before, after)
+			}
+		}},
 		{"the end repairs what the work has changed", threeMasters, func(t *testing.T, o *Operator) {
 			o.must(beginOnMaster)
 			h := o.World.Host("cp-1")
