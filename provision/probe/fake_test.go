@@ -1,6 +1,7 @@
 package probe_test
 
 import (
+	"context"
 	"encoding/json"
 	"fmt"
 	"net"
@@ -13,6 +14,7 @@ import (
 	"testing"
 	"time"
 
+	"google.golang.org/grpc/test/bufconn"
 	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/labels"
@@ -20,10 +22,11 @@ import (
 )
 
 // fakeAPI keeps ConfigMaps and misbehaves when told. Requests that it does not
-// know fail the test.
+// know fail the test. It has no socket, so that tests run on the fake clock, whatever the machine's load.
 type fakeAPI struct {
 	t      *testing.T
 	server *httptest.Server
+	port   *bufconn.Listener
 
 	mu          sync.Mutex
 	objects     map[string]corev1.ConfigMap
@@ -63,8 +66,8 @@ const (
 
 func newFakeAPI(t *testing.T, behave func(n int) behaviour) *fakeAPI {
 	f := &fakeAPI{t: t, objects: map[string]corev1.ConfigMap{}, revision: 100, behave: behave}
-	f.server = httptest.NewUnstartedServer(http.HandlerFunc(f.serve))
-	f.server.EnableHTTP2 = true
+	f.port = bufconn.Listen(1 << 16)
+	f.server = &httptest.Server{Listener: f.port, EnableHTTP2: true, Config: &http.Server{Handler: http.HandlerFunc(f.serve)}}
 	f.server.Config.ConnState = func(_ net.Conn, s http.ConnState) {
 		if s == http.StateNew {
 			f.mu.Lock()
@@ -73,7 +76,10 @@ func newFakeAPI(t *testing.T, behave func(n int) behaviour) *fakeAPI {
 		}
 	}
 	f.server.StartTLS()
-	t.Cleanup(f.server.Close)
+	t.Cleanup(func() {
+		f.server.Close()
+		time.Sleep(time.Minute) // the clients' goroutines must end with the bubble
+	})
 	return f
 }
 
@@ -85,10 +91,12 @@ func (f *fakeAPI) now(behave func(n int) behaviour) {
 }
 
 func (f *fakeAPI) rest() *rest.Config {
-	return &rest.Config{Host: f.server.URL, BearerToken: "token", TLSClientConfig: rest.TLSClientConfig{CAData: pemOf(f.server)}}
+	dial := func(ctx context.Context, _, _ string) (net.Conn, error) { return f.port.DialContext(ctx) }
+	return &rest.Config{Host: "https://127.0.0.1:6443", Dial: dial, BearerToken: "token", TLSClientConfig: rest.TLSClientConfig{CAData: pemOf(f.server)}}
 }
 
 func (f *fakeAPI) serve(w http.ResponseWriter, r *http.Request) {
+	time.Sleep(time.Millisecond) // or a request would take no time at all
 	const collection = "/api/v1/namespaces/default/configmaps"
 	if name, one := strings.CutPrefix(r.URL.Path, collection+"/"); one && r.Method == http.MethodGet {
 		f.get(w, r, name)
