@@ -168,11 +168,12 @@ func powerOffMasters(t *testing.T) {
 			ps.await(t, 100, time.Minute)
 			power(t, host, true)
 			back := awaitAPIServer(t, kubeconfig, host, 4*time.Minute)
-			ps.await(t, 200, time.Minute) // ten seconds, in which the balancers take it back
+			const podsStart = 10 * time.Second // status would compete with them for the cores that serve the probes
+			time.Sleep(podsStart)
+			back += podsStart
+			back += awaitFaultless(t, path, 4*time.Minute-back)
 			ps.stop(t, what)
-			// On two slow cores, status beside the probes and the lookups has stalled writes for 5 s by itself.
-			awaitFaultless(t, path, 4*time.Minute-back)
-			t.Logf("%s: its API server was ready %s after its boot", what, back.Round(time.Second))
+			t.Logf("%s: 3 of 3 again %s after its boot", what, back.Round(time.Second))
 		})
 		if t.Failed() {
 			t.FailNow()
