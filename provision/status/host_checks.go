@@ -54,7 +54,8 @@ func (c *hostChecks) run(ctx context.Context, probes *masterProbes) {
 	}
 	c.check("its clock and certificates", func() error { return c.probe(ctx, h, probes) })
 	c.check("whether an operation is running", func() (err error) { st.held, err = h.Holder(ctx); return err })
-	c.checks.Go(func() { c.files(ctx, h) })
+	shared := phase.Reusing(phase.WithReadings(ctx)) // the check of settings reads the static pods, too
+	c.checks.Go(func() { c.files(shared, h) })
 	if st.Balances || st.LocalBalancer {
 		c.checks.Go(func() { balancerStatus(ctx, h, st) })
 		c.vips(ctx, h)
@@ -66,7 +67,7 @@ func (c *hostChecks) run(ctx context.Context, probes *masterProbes) {
 	if c.ih.Role == inventory.RoleControlPlane {
 		c.checks.Go(func() { st.ControllerManager = c.logs.state(c.ih, kube.ControllerManagerHealthz(ctx, h)) })
 		c.checks.Go(func() { st.Scheduler = c.logs.state(c.ih, kube.SchedulerReadyz(ctx, h)) })
-		c.check("its static pods", func() error { return c.staticPods(ctx, h) })
+		c.check("its static pods", func() error { return c.staticPods(shared, h) })
 		c.check("its backup schedule", func() (err error) { st.Schedule, err = readScheduleStatus(ctx, h); return err })
 		c.check("what its controllers have loaded", func() (err error) { st.unloaded, err = unloadedCertificates(ctx, c.ih, h); return err })
 	}
@@ -82,7 +83,6 @@ func (c *hostChecks) run(ctx context.Context, probes *masterProbes) {
 
 // files starts the checks that share one look at the host's files.
 func (c *hostChecks) files(ctx context.Context, h host.Reader) {
-	ctx = phase.Reusing(phase.WithReadings(ctx))
 	st, cluster, master := c.st, c.session.Cluster, c.ih.Role == inventory.RoleControlPlane
 	look.Take(ctx, h, func(q *look.Questions) {
 		// Workers are many, so they get few commands. The others' records must be read even if their systemd hangs.

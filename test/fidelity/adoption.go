@@ -2,11 +2,13 @@ package fidelity
 
 import (
 	"context"
+	"fmt"
 	"regexp"
 	"slices"
 	"strings"
 
 	"github.com/ha-install/ha-install/provision/adopt"
+	"github.com/ha-install/ha-install/provision/status"
 )
 
 // adoption returns the claims about what adopt reads from a master.
@@ -40,5 +42,14 @@ func adoption() []Claim {
 			slices.Sort(told)
 			return strings.Join(told, " ")
 		}, "done etcd kube-apiserver kube-controller-manager kube-scheduler"},
+		{"kubeadm renders one phase of a record, or names its release", []string{"sh ... ha-install-render"}, func(ctx context.Context, s *Scene) string {
+			var told []string
+			for _, phases := range [][]string{nil, {"etcd local"}, {"control-plane all"}} {
+				out, end := s.query(ctx, append([]string{"sh", "-c", status.RenderScript, "ha-install-render", "/var/lib/ha-install/kubeadm/init.yaml"}, phases...)...)
+				first, _, _ := strings.Cut(out, ":")
+				told = append(told, fmt.Sprint(end, " ", first == "kubernetesVersion", len(podName.FindAllString(out, -1))))
+			}
+			return strings.Join(told, ", ")
+		}, "done true 0, done false 1, done false 3"},
 	}
 }

@@ -3,6 +3,7 @@ package sim
 import (
 	"maps"
 	"path"
+	"slices"
 	"strings"
 
 	"github.com/ha-install/ha-install/templates"
@@ -24,18 +25,28 @@ func (h *Host) AdoptionFacts([]string) ([]byte, error) {
 }
 
 // Render simulates a dry run of the kubeadm phases that write the static pods.
-func (h *Host) Render(args []string) (out []byte, err error) {
+func (h *Host) Render(args []string) ([]byte, error) {
+	return h.render(args[0], "etcd local", "control-plane all")
+}
+
+func (h *Host) render(documents string, phases ...string) (out []byte, err error) {
 	files := h.Files
 	defer func() { h.Files = files }()
 	h.Files = maps.Clone(files)
 	h.remove("/etc/kubernetes/manifests")
-	h.Put("/tmp/config", 0o600, args[0])
-	if !strings.Contains(args[0], "kubernetesVersion: "+h.programVersion("kubeadm")+"\n") {
+	h.Put("/tmp/config", 0o600, documents)
+	if !strings.Contains(documents, "kubernetesVersion: "+h.programVersion("kubeadm")+"\n") {
 		return nil, h.failure([]string{"kubeadm"}, 1, "this version of kubeadm does not support that release")
 	}
 	err = h.Manifests("/tmp/config")
 	for _, file := range h.under("/etc/kubernetes/manifests") {
-		out = append(append(out, "---\n"...), h.Files[file].Content...)
+		phase := "control-plane all"
+		if strings.HasSuffix(file, "/etcd.yaml") {
+			phase = "etcd local"
+		}
+		if slices.Contains(phases, phase) {
+			out = append(append(out, "---\n"...), h.Files[file].Content...)
+		}
 	}
 	return out, err
 }

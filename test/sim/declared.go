@@ -64,8 +64,12 @@ func ProgramFile(name string) string {
 // RenderRecord answers status.RenderScript.
 func (h *Host) RenderRecord(args []string) ([]byte, error) {
 	documents := string(h.Files[args[0]].Content)
-	if !strings.Contains(documents, "kubernetesVersion: "+h.programVersion("kubeadm")+"\n") {
-		return nil, nil
+	phases, release := args[1:], "kubernetesVersion: "+h.programVersion("kubeadm")+"\n"
+	if len(phases) > 0 {
+		return h.render(documents, phases...)
 	}
-	return h.Render([]string{documents})
+	if strings.Contains(documents, release) {
+		return []byte(release), nil
+	}
+	return nil, nil
 }

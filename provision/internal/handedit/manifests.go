@@ -36,23 +36,40 @@ func Signs() []string {
 }
 
 // Manifests compares a master's manifests with those that it was last given. It leaves out the settings that the
-// inventory has now. That takes three runs of kubeadm. Unless thorough, it trusts manifests that were all written
-// together with their record.
-func Manifests(ctx context.Context, h host.Reader, c *inventory.Cluster, ih inventory.Host, thorough bool) (all []Finding, _ error) {
+// inventory has now. Status has little time for runs of kubeadm, so unless thorough, it trusts the manifests that
+// were written together with their record.
+func Manifests(ctx context.Context, h host.Reader, c *inventory.Cluster, ih inventory.Host, thorough bool) ([]Finding, error) {
 	seen, err := h.Stat(ctx, Signs()...)
 	record := declared.Record(seen)
-	if err != nil || seen[record].Size == 0 || seen[layout.UpgradeMarkerFile].Sum != "" || !thorough && writtenTogether(seen, record) {
+	phases := phasesInDoubt(seen, record, thorough)
+	if err != nil || seen[record].Size == 0 || seen[layout.UpgradeMarkerFile].Sum != "" || len(phases) == 0 {
 		return nil, err
 	}
 	m, err := staticpod.Read(ctx, h, ih)
 	if err != nil || len(m.Manifests) == 0 {
 		return nil, err
 	}
-	out, err := h.Query(ctx, "sh", "-c", RenderScript, "ha-install-render", record)
-	if len(out) == 0 {
+	var all []Finding
+	out, err := render(ctx, h, record, phases...)
+	if err == nil {
+		all, err = judgeAll(c, out, m)
+	}
+	if err == nil && len(all) == 0 {
+		return nil, nil
+	}
+	// A kubeadm of another release writes other pods, or none.
+	if release, err := render(ctx, h, record); len(release) == 0 {
 		return nil, err
 	}
-	given, err := Pods(out)
+	return all, err
+}
+
+func render(ctx context.Context, h host.Reader, record string, phases ...string) ([]byte, error) {
+	return h.Query(ctx, append([]string{"sh", "-c", RenderScript, "ha-install-render", record}, phases...)...)
+}
+
+func judgeAll(c *inventory.Cluster, rendered []byte, m staticpod.Master) (all []Finding, _ error) {
+	given, err := Pods(rendered)
 	slices.SortFunc(given, func(a, b corev1.Pod) int { return strings.Compare(a.Name, b.Name) })
 	for _, pod := range given {
 		if is, there := m.Manifests[pod.Name]; there {
@@ -69,11 +86,19 @@ func Manifests(ctx context.Context, h host.Reader, c *inventory.Cluster, ih inve
 // oneGo is more than kubeadm takes from its documents to the last manifest.
 const oneGo = 10 * time.Second
 
-func writtenTogether(seen map[string]host.FileInfo, record string) bool {
+// phasesInDoubt returns the phases of kubeadm whose manifests somebody may have edited.
+func phasesInDoubt(seen map[string]host.FileInfo, record string, thorough bool) (phases []string) {
 	at := seen[record].MTime
-	return !at.IsZero() && !slices.ContainsFunc(inventory.StaticPods, func(component string) bool {
-		return seen[staticpod.Path(component)].MTime.Sub(at).Abs() > oneGo
-	})
+	for _, component := range inventory.StaticPods {
+		switch {
+		case !thorough && !at.IsZero() && seen[staticpod.Path(component)].MTime.Sub(at).Abs() <= oneGo:
+		case component == "etcd":
+			phases = append(phases, "etcd local")
+		default:
+			phases = append(phases, "control-plane all")
+		}
+	}
+	return slices.Compact(phases)
 }
 
 // ourEdits matches the flags that a CA rotation, a reversible upgrade or a second family edit in place.
