@@ -10,6 +10,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"regexp"
 	"runtime"
 	"slices"
 	"strconv"
@@ -89,12 +90,18 @@ func (h Host) hardwareAddress(first byte) (net.HardwareAddr, error) {
 	return append(net.HardwareAddr{first, 0}, address.AsSlice()...), err
 }
 
+// virtualizes matches processors that run guests in hardware. A KVM without them needs special guest kernels.
+var virtualizes = regexp.MustCompile(`(?m)^flags\s*:.*\b(vmx|svm)\b`)
+
 func (m Machine) emulatorCommand(disk, dir string) ([]string, error) {
 	mac, err := m.hardwareAddress(0x02)
 	if err != nil {
 		return nil, fmt.Errorf("lab: hosts.yaml: %s: %w", m.Name, err)
 	}
-	board, kernel := []string{"qemu-system-x86_64", "-machine", "q35", "-cpu", "qemu64", "-accel", "kvm"}, "root=/dev/vda1 ro console=ttyS0"
+	board, kernel := []string{"qemu-system-x86_64", "-machine", "q35", "-cpu", "qemu64"}, "root=/dev/vda1 ro console=ttyS0"
+	if processors, _ := os.ReadFile("/proc/cpuinfo"); virtualizes.Match(processors) {
+		board = append(board, "-accel", "kvm")
+	}
 	if m.ARM64 { // later processors sign their pointers, which is slow to emulate
 		board = []string{"qemu-system-aarch64", "-machine", "virt", "-cpu", "cortex-a53"}
 		kernel = "root=/dev/vda ro console=ttyAMA0"
