@@ -48,6 +48,7 @@ func startProbes(t *testing.T, kubeconfig string, change ...func(*probe.Config))
 	if err != nil {
 		t.Fatal(err)
 	}
+	endpoint.Wrap(inBulk)
 	var ps probes
 	for _, kind := range []probe.Kind{probe.NewConnection, probe.LongLived} {
 		config := probe.Config{REST: endpoint, Rate: fullRate, Kind: kind}
@@ -76,8 +77,7 @@ func (ps probes) await(t *testing.T, writes int, limit time.Duration) {
 	}
 }
 
-// stop verifies and deletes the probes' writes, and checks the longest gap. It handles both
-// probes in parallel, because the API deletes only 150 objects a second.
+// stop verifies and deletes the probes' writes, and checks the longest gap.
 func (ps probes) stop(t *testing.T, what string) []probe.Report {
 	t.Helper()
 	reports := ps.readBack(t, what)
@@ -90,7 +90,7 @@ func (ps probes) stop(t *testing.T, what string) []probe.Report {
 }
 
 // readBack is stop for an intended outage: any gap is allowed, but no acknowledged write may
-// be lost. Long parts leave tens of thousands of objects, which take minutes to delete.
+// be lost. Long parts leave tens of thousands of objects, which the API takes minutes to delete.
 func (ps probes) readBack(t *testing.T, what string) []probe.Report {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(context.Background(), 10*time.Minute)
