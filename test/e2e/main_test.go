@@ -74,6 +74,9 @@ func setUp(ctx context.Context) error {
 	if _, err := os.Stat(binary); err != nil {
 		return fmt.Errorf("%w; `make build` makes it", err)
 	}
+	if _, err := os.Stat(theLab.Bundle(lab.DefaultVersion)); err != nil && !lab.FromUpstream() { // the demo writes none
+		return fmt.Errorf("%w; `make lab-up` makes it", err)
+	}
 	ctx, cancel := context.WithTimeout(ctx, 10*time.Minute)
 	defer cancel()
 	if err := inject.Heal(ctx); err != nil { // faults left by a killed suite; Up reports anything else

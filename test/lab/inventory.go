@@ -61,6 +61,9 @@ const ARM64Dir = "arm64"
 // MirrorDir holds what test/software has published.
 func (l *Lab) MirrorDir() string { return filepath.Join(l.Cache, "mirror") }
 
+// FromUpstream reports whether the lab's inventories name no mirror.
+func FromUpstream() bool { return os.Getenv("HA_INSTALL_LAB_SOFTWARE") == "upstream" }
+
 // WriteInventory writes an inventory of the lab's hosts to path.
 func (l *Lab) WriteInventory(path string, opts InventoryOptions) error {
 	hosts, err := l.Select(opts.Hosts...)
@@ -85,7 +88,7 @@ func (l *Lab) WriteInventory(path string, opts InventoryOptions) error {
 	if err := tmpl.Execute(&out, map[string]any{
 		"Version": opts.Version, "VIP": l.VIP, "Key": l.Key(), "KnownHosts": l.KnownHosts(),
 		"SlowDials": opts.SlowDials,
-		"Mirror":    MirrorAddress, "Trust": filepath.Join(l.MirrorDir(), "trust.pem"), "Upstream": os.Getenv("HA_INSTALL_LAB_SOFTWARE") == "upstream",
+		"Mirror":    MirrorAddress, "Trust": filepath.Join(l.MirrorDir(), "trust.pem"), "Upstream": FromUpstream(),
 		"Routed": opts.Routed, "Failover": opts.Failover, "Bundle": opts.Bundle, "Light": opts.Light, "Hosts": hosts, "CgroupV1": cgroupV1(),
 		"Containers": l.Provider == providerLXC, "Mixed": machines, "IsContainer": containers,
 	}); err != nil {
