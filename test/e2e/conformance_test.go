@@ -36,7 +36,7 @@ func conformance(t *testing.T) {
 	}
 	recreate(t, hosts...)
 	registry, ca := serveImages(t, theLab.Gateway, filepath.Join(dir, "mirror"))
-	if os.Getenv("HA_INSTALL_LAB_SOFTWARE") == "upstream" {
+	if lab.FromUpstream() {
 		registry, ca = serveOnTheBridge(t, theLab.Gateway, relayTo("https://registry.k8s.io"))
 	}
 	path := writeInventory(t, hosts, func(d document) {
