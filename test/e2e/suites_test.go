@@ -186,6 +186,9 @@ func suites() map[string][]part {
 			fresh,
 			{"replace", replaced},
 			{"another distribution", otherDistribution},
+		},
+		"five-masters": {
+			fresh,
 			{"grow through faults", grow},
 			{"two of five masters lost", twoOfFiveLost},
 			{"reset of five masters", func(t *testing.T) { resetOf(t, allHosts, allMasters) }},
