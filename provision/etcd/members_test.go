@@ -12,11 +12,16 @@ import (
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 
 	"github.com/ha-install/ha-install/provision/quorum"
+	"github.com/ha-install/ha-install/test/fakeclock"
 )
 
 // A certificate read or a dial must not block a probe, even if it ignores the context.
 func TestHostsThatNeverAnswer(t *testing.T) {
 	t.Parallel()
+	fakeclock.Run(t, hostsThatNeverAnswer)
+}
+
+func hostsThatNeverAnswer(t *testing.T) {
 	end := make(chan struct{})
 	t.Cleanup(func() { close(end) })
 	noTLS := func(context.Context) (*tls.Config, error) { <-end; return nil, net.ErrClosed }

@@ -20,7 +20,6 @@ func beside(operator *SSH) *SSH {
 func TestALocalProgramAndAnOperatorExcludeEachOther(t *testing.T) {
 	all, _ := operators(t, 1)
 	operator, local := all[0], beside(all[0])
-	operator.lockExpiry = host.LockExpiry
 	refused := func(h *SSH, by string) {
 		t.Helper()
 		_, err := h.Lock(testContext(t), holderOf("late"), host.LockHooks{})
@@ -32,7 +31,7 @@ func TestALocalProgramAndAnOperatorExcludeEachOther(t *testing.T) {
 	refused(operator, "timer")
 	timer.Release()
 
-	apply, _ := awaitLock(t, operator, "apply")
+	apply := awaitLock(t, operator, "apply")
 	if err := apply.Raise(testContext(t), "2.apply"); err != nil || apply.Epoch() != "1.timer" {
 		t.Fatalf("found the epoch %s: %v", apply.Epoch(), err)
 	}

@@ -17,6 +17,7 @@ import (
 
 	"github.com/ha-install/ha-install/provision/host"
 	"github.com/ha-install/ha-install/test/sshd"
+	"github.com/ha-install/ha-install/test/stopwatch"
 )
 
 // operators are connections to one host that share its directories, as two
@@ -32,10 +33,13 @@ func operators(t testing.TB, n int) ([]*SSH, *sshd.Server) {
 		all = append(all, h)
 	}
 	for _, h := range all {
-		h.lockExpiry = 3 * time.Second
+		h.lockExpiry = time.Hour // so that no lock ends because the machine is busy
 	}
 	return all, s
 }
+
+// shortExpiry is for the tests of heartbeats.
+const shortExpiry = 3 * time.Second
 
 func holderOf(operation string) host.Holder {
 	return host.Holder{Operation: operation, Command: `ha-install apply clusters\new.yaml`, Operator: operation + "@laptop", PID: 4711, Since: time.Unix(1700000000, 0).UTC()}
@@ -52,8 +56,8 @@ func locked(t testing.TB, h *SSH, operation, epoch string, hooks host.LockHooks)
 	return l
 }
 
-// awaitLock locks a host as soon as it is free, and returns how long that took.
-func awaitLock(t testing.TB, h *SSH, operation string) (host.Lock, time.Duration) {
+// awaitLock locks a host as soon as it is free.
+func awaitLock(t testing.TB, h *SSH, operation string) host.Lock {
 	t.Helper()
 	began := time.Now()
 	for {
@@ -61,7 +65,7 @@ func awaitLock(t testing.TB, h *SSH, operation string) (host.Lock, time.Duration
 		var busy *host.BusyError
 		if err == nil {
 			t.Cleanup(l.Release)
-			return l, time.Since(began)
+			return l
 		}
 		if !errors.As(err, &busy) || time.Since(began) > 20*time.Second {
 			t.Fatal(err)
@@ -80,15 +84,13 @@ func TestSecondOperatorIsRefusedAndToldTheHolder(t *testing.T) {
 		t.Errorf("the holder is %+v", by)
 	}
 	time.Sleep(1100 * time.Millisecond)
-	began := time.Now()
-	_, err := h[1].Lock(testContext(t), holderOf("two"), host.LockHooks{})
-	var busy *host.BusyError
-	if !errors.As(err, &busy) || busy.Holder != holderOf("one") || busy.Host != "cp-1" || busy.Age < time.Second {
-		t.Errorf("%v: %+v", err, busy)
-	}
-	if took := time.Since(began); took > time.Second {
-		t.Errorf("the refusal took %s", took)
-	}
+	stopwatch.Within(t, time.Second, "the refusal", func() {
+		_, err := h[1].Lock(testContext(t), holderOf("two"), host.LockHooks{})
+		var busy *host.BusyError
+		if !errors.As(err, &busy) || busy.Holder != holderOf("one") || busy.Host != "cp-1" || busy.Age < time.Second {
+			t.Errorf("%v: %+v", err, busy)
+		}
+	})
 	first.Release()
 	if by := must[*host.BusyError](t)(h[1].Holder(testContext(t))); by != nil {
 		t.Errorf("after its release it is held by %+v", by)
@@ -102,21 +104,26 @@ func TestSecondOperatorIsRefusedAndToldTheHolder(t *testing.T) {
 
 func TestALockEndsWithItsHolder(t *testing.T) {
 	for name, row := range map[string]struct {
-		signal  syscall.Signal
-		atLeast time.Duration
+		signal                  syscall.Signal
+		expiry, atLeast, atMost time.Duration
 	}{
-		"it is killed": {syscall.SIGKILL, 0},
-		"it is frozen": {syscall.SIGSTOP, 2 * time.Second},
+		"it is killed": {syscall.SIGKILL, time.Hour, 0, 3 * time.Second},
+		"it is frozen": {syscall.SIGSTOP, shortExpiry, shortExpiry, 5 * time.Second},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			h, s := operators(t, 1)
-			p := newProcess(t, h[0], s)
-			p.signal(t, row.signal)
-			_, took := awaitLock(t, h[0], "two")
-			if took < row.atLeast || took > row.atLeast+3*time.Second {
-				t.Errorf("it was free after %s", took)
-			}
+			stopwatch.WithinAfter(t, row.atMost, "the end of the lock", func() func() {
+				h, s := operators(t, 1)
+				h[0].lockExpiry = row.expiry
+				began := time.Now() // before its last heartbeat, however late the signal comes
+				newProcess(t, h[0], s).signal(t, row.signal)
+				return func() {
+					awaitLock(t, h[0], "two")
+					if took := time.Since(began); took < row.atLeast {
+						t.Errorf("it was free after %s", took)
+					}
+				}
+			})
 		})
 	}
 }
@@ -158,10 +165,12 @@ func tryEveryChange(ctx context.Context, h *SSH, dir string) map[string]error {
 func TestFrozenHolderIsFenced(t *testing.T) {
 	ctx := testContext(t)
 	h, s := operators(t, 1)
+	h[0].lockExpiry = shortExpiry
 	sleeper := newProcess(t, h[0], s)
+	h[0].lockExpiry = time.Hour
 	write(t, sleeper.dir+"/precious", "old")
 	sleeper.signal(t, syscall.SIGSTOP)
-	second, _ := awaitLock(t, h[0], "two")
+	second := awaitLock(t, h[0], "two")
 	if second.Epoch() != "1.one" {
 		t.Errorf("epoch %q", second.Epoch())
 	}
@@ -211,6 +220,7 @@ func TestUploadIsFencedDuringTheTransfer(t *testing.T) {
 
 func TestALostConnectionTakesTheLockAgain(t *testing.T) {
 	h, s := operators(t, 2)
+	h[0].lockExpiry = shortExpiry
 	l := locked(t, h[0], "one", "1.one", host.LockHooks{Fenced: func(e *host.FencedError) { t.Errorf("%v", e) }})
 	before := s.Connections()
 	s.Drop()
@@ -221,7 +231,7 @@ func TestALostConnectionTakesTheLockAgain(t *testing.T) {
 		}
 		time.Sleep(50 * time.Millisecond)
 	}
-	time.Sleep(3 * time.Second) // longer than the last heartbeat is valid
+	time.Sleep(shortExpiry) // longer than the last heartbeat is valid
 	if !l.Fresh() {
 		t.Error("the lock has no fresh heartbeat")
 	}
@@ -246,15 +256,17 @@ func holds(h *SSH, operation string) bool {
 // The host does not notice the lost connection. The new one must not wait for the old lock
 // to expire.
 func TestASessionThatIsCutOffIsTakenOver(t *testing.T) {
-	h, s := operators(t, 1)
-	h[0].lockExpiry = time.Hour
-	newProcess(t, h[0], s).signal(t, syscall.SIGSTOP)
-	began := time.Now()
-	l, err := h[0].Lock(testContext(t), holderOf("one"), host.LockHooks{})
-	if err != nil || l.Epoch() != "1.one" || time.Since(began) > 2*time.Second {
-		t.Fatalf("after %s: %v", time.Since(began), err)
-	}
-	l.Release()
+	stopwatch.WithinAfter(t, 2*time.Second, "the takeover", func() func() {
+		h, s := operators(t, 1)
+		newProcess(t, h[0], s).signal(t, syscall.SIGSTOP)
+		return func() {
+			l := must[host.Lock](t)(h[0].Lock(testContext(t), holderOf("one"), host.LockHooks{}))
+			t.Cleanup(l.Release)
+			if l.Epoch() != "1.one" {
+				t.Errorf("the epoch is %q", l.Epoch())
+			}
+		}
+	})
 }
 
 func TestNewHolderWaitsForRunningCommands(t *testing.T) {
@@ -276,7 +288,7 @@ func TestNewHolderWaitsForRunningCommands(t *testing.T) {
 	awaitFile(t, dir+"/begun")
 	awaitFile(t, dir+"/fed")
 	first.Release()
-	second, _ := awaitLock(t, h[1], "two")
+	second := awaitLock(t, h[1], "two")
 	if err := second.Raise(ctx, "2.two"); err != nil {
 		t.Fatal(err)
 	}

@@ -11,6 +11,7 @@ import (
 
 	"github.com/ha-install/ha-install/provision/host"
 	"github.com/ha-install/ha-install/test/sshd"
+	"github.com/ha-install/ha-install/test/stopwatch"
 )
 
 func TestStepGivesOutputAndResult(t *testing.T) {
@@ -161,12 +162,10 @@ exec "$0.idle" "$@"
 }
 
 func TestStepReturnsPromptly(t *testing.T) {
-	h, _ := dial(t, sshd.Options{}, "root")
-	began := time.Now()
-	if _, err := h.Step(testContext(t), host.Step{ID: "quick", Argv: []string{"sleep", "0.2"}}); err != nil {
-		t.Fatal(err)
-	}
-	if took := time.Since(began); took > 2*time.Second {
-		t.Errorf("a step of 0.2 s took %s", took)
-	}
+	stopwatch.WithinAfter(t, 2*time.Second, "a step of 0.2 s", func() func() {
+		h, _ := dial(t, sshd.Options{}, "root")
+		return func() {
+			must[host.StepResult](t)(h.Step(testContext(t), host.Step{ID: "quick", Argv: []string{"sleep", "0.2"}}))
+		}
+	})
 }

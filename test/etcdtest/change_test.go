@@ -82,13 +82,9 @@ func TestFault9GhostVoterIsRefusedAtOnceAndRemovedByID(t *testing.T) {
 	id := ghost.ID()
 	m := etcd.NewMembers([]etcd.Target{c.Target(c.Member("cp-1")), c.Target(c.Member("cp-2"))}, nil)
 	defer m.Close()
-	began := time.Now()
-	v, err := m.Gate(bg, quorum.Want{}, time.Minute)
-	var q *quorum.Error
-	if !errors.As(err, &q) || time.Since(began) > 10*time.Second {
-		t.Fatalf("after %s: %v", time.Since(began), err)
-	}
-	t.Logf("\n%v", err)
+	q := refusedWithin(t, 10*time.Second, m, quorum.Want{})
+	t.Logf("\n%v", q)
+	v := q.Verdict
 	if r, _ := v.Find(id, ""); !r.Ghost || !r.Healthy || v.Voters != 3 || v.Healthy != 3 {
 		t.Errorf("a live ghost: %+v, %s", r, v.Numbers)
 	}

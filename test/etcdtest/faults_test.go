@@ -10,6 +10,7 @@ import (
 
 	"github.com/ha-install/ha-install/provision/etcd"
 	"github.com/ha-install/ha-install/provision/quorum"
+	"github.com/ha-install/ha-install/test/stopwatch"
 )
 
 var bg = context.Background()
@@ -42,6 +43,17 @@ func eventually(t *testing.T, m *etcd.Members, within time.Duration, what string
 	}
 }
 
+// refusedWithin returns the refusal of a gate, which must not wait for its budget to run out.
+func refusedWithin(t *testing.T, limit time.Duration, m *etcd.Members, w quorum.Want) (q *quorum.Error) {
+	t.Helper()
+	stopwatch.Within(t, limit, "the gate's refusal", func() {
+		if _, err := m.Gate(bg, w, time.Minute); !errors.As(err, &q) || errors.Is(err, context.DeadlineExceeded) {
+			t.Fatalf("want a refusal without waiting, got %v", err)
+		}
+	})
+	return q
+}
+
 // Etcd is killed on one master, then on a second one: steps that would cost
 // another vote are refused with the numbers.
 func TestFault4EtcdKilled(t *testing.T) {
@@ -68,11 +80,7 @@ func TestFault4EtcdKilled(t *testing.T) {
 	if v.Voters != 3 || v.Quorum != 2 || v.Proven {
 		t.Errorf("%+v", v.Numbers)
 	}
-	began := time.Now()
-	v = m.Probe(bg, etcd.Options{})
-	if took := time.Since(began); took > 4*time.Second {
-		t.Errorf("a probe without quorum took %s", took)
-	}
+	stopwatch.Within(t, 4*time.Second, "a probe without quorum", func() { m.Probe(bg, etcd.Options{}) })
 	if _, err := m.Gate(bg, quorum.Want{}, time.Second); !errors.As(err, &q) || q.Verdict.State != quorum.NoQuorum {
 		t.Errorf("gate without quorum: %v", err)
 	}
@@ -81,17 +89,9 @@ func TestFault4EtcdKilled(t *testing.T) {
 func TestFault23HungMemberIsFoundAndDelaysNobody(t *testing.T) {
 	t.Parallel()
 	c := Start(t, 3)
-	m := c.Connect()
-	c.Ready(m)
-	c.Net.Freeze(c.Member("cp-2"))
-	for _, which := range []string{"on an open connection", "on a new connection"} {
-		began := time.Now()
+	m, hung := c.Connect(), c.Member("cp-2")
+	found := func() {
 		v := m.Probe(bg, etcd.Options{})
-		took := time.Since(began)
-		t.Logf("hung %s: found in %s: %s", which, took, row(t, v, "cp-2").Why)
-		if took > 7*time.Second {
-			t.Errorf("took %s", took)
-		}
 		if r := row(t, v, "cp-2"); r.State != quorum.MemberHung {
 			t.Errorf("cp-2: %s %s", r.State, r.Why)
 		}
@@ -99,7 +99,14 @@ func TestFault23HungMemberIsFoundAndDelaysNobody(t *testing.T) {
 			t.Errorf("%s %s %v", v.State, v.Numbers, v.Reasons)
 		}
 	}
-	c.Net.Thaw(c.Member("cp-2"))
+	stopwatch.WithinAfter(t, 7*time.Second, "a probe on an open connection", func() func() {
+		c.Net.Thaw(hung)
+		c.Ready(m)
+		c.Net.Freeze(hung)
+		return found
+	})
+	stopwatch.Within(t, 7*time.Second, "a probe on a new connection", found)
+	c.Net.Thaw(hung)
 	eventually(t, m, 5*time.Second, "thawed", func(v quorum.Verdict) bool { return v.State == quorum.Pass })
 }
 
@@ -150,10 +157,7 @@ func TestSSHDownIsNotEtcdDown(t *testing.T) {
 		t.Errorf("cp-3: %+v", r)
 	}
 	restart := quorum.Operation{Kind: quorum.OpRestart, PeerURL: c.Member("cp-2").PeerURL}
-	began := time.Now()
-	if _, err := m.Gate(bg, quorum.Want{Op: &restart}, time.Minute); err == nil || time.Since(began) > 6*time.Second {
-		t.Errorf("host gone: refused after %s: %v", time.Since(began), err)
-	}
+	_ = refusedWithin(t, 6*time.Second, m, quorum.Want{Op: &restart})
 
 	for _, h := range c.Members {
 		c.Net.SSHDown(h.Name, true)
@@ -170,15 +174,14 @@ func TestForeignCertificateIsReported(t *testing.T) {
 	stranger := newPKI(t)
 	target := c.Target(c.Members[0])
 	target.TLS = stranger.client
-	m := etcd.NewMembers([]etcd.Target{target}, nil)
-	defer m.Close()
-	began := time.Now()
-	v := m.Probe(bg, etcd.Options{})
-	r := row(t, v, "cp-1")
-	if r.State != quorum.MemberUnverified || !strings.Contains(r.Why, "certificate") || v.State != quorum.Unknown || time.Since(began) > 4*time.Second {
-		t.Errorf("%s, %s %s, after %s", v.State, r.State, r.Why, time.Since(began))
-	}
-	t.Log(v.State, r.Why)
+	stopwatch.Within(t, 4*time.Second, "the probe", func() {
+		m := etcd.NewMembers([]etcd.Target{target}, nil)
+		defer m.Close()
+		v := m.Probe(bg, etcd.Options{})
+		if r := row(t, v, "cp-1"); r.State != quorum.MemberUnverified || !strings.Contains(r.Why, "certificate") || v.State != quorum.Unknown {
+			t.Errorf("%s, %s %s", v.State, r.State, r.Why)
+		}
+	})
 }
 
 func TestAnotherClusterOnAHostIsSplit(t *testing.T) {
@@ -188,14 +191,9 @@ func TestAnotherClusterOnAHostIsSplit(t *testing.T) {
 	if err := stranger.StartAlone(); err != nil {
 		t.Fatal(err)
 	}
-	m := c.Connect()
-	began := time.Now()
-	v, err := m.Gate(bg, quorum.Want{}, time.Minute)
-	var q *quorum.Error
-	if !errors.As(err, &q) || v.State != quorum.Split || time.Since(began) > 10*time.Second {
-		t.Fatalf("%s after %s: %v", v.State, time.Since(began), err)
+	if q := refusedWithin(t, 10*time.Second, c.Connect(), quorum.Want{}); q.Verdict.State != quorum.Split {
+		t.Error(q)
 	}
-	t.Log(err)
 }
 
 // A member returns with its data from before a restore. It must not join or serve, and must be
@@ -227,10 +225,8 @@ func TestFault12PreRestoreMemberIsForeign(t *testing.T) {
 	if v.State != quorum.Degraded || v.ClusterID != is {
 		t.Errorf("%s, %v, cluster %s: %v", v.State, v.Numbers, v.ClusterID, v.Reasons)
 	}
-	began := time.Now()
-	var q *quorum.Error
-	if _, err := m.Gate(bg, quorum.Want{AllHealthy: true}, time.Minute); !errors.As(err, &q) || time.Since(began) > 20*time.Second || !strings.Contains(q.Run, "replace INVENTORY cp-3") {
-		t.Errorf("want the gate to fail at once: after %s, %v", time.Since(began), err)
+	if q := refusedWithin(t, 20*time.Second, m, quorum.Want{AllHealthy: true}); !strings.Contains(q.Run, "replace INVENTORY cp-3") {
+		t.Error(q)
 	}
 	// With the current data it rejoins, and all members agree.
 	old.Stop()
@@ -320,8 +316,5 @@ func TestFault25DivergedData(t *testing.T) {
 		}
 	}
 	// A gate that compares data does not pass, and does not wait either.
-	began := time.Now()
-	if _, err := m.Gate(bg, quorum.Want{Hash: true}, time.Minute); err == nil || time.Since(began) > 20*time.Second {
-		t.Errorf("the gate after %s: %v", time.Since(began), err)
-	}
+	_ = refusedWithin(t, 20*time.Second, m, quorum.Want{Hash: true})
 }

@@ -2,12 +2,14 @@ package etcdtest
 
 import (
 	"context"
+	"slices"
 	"strings"
 	"testing"
 	"time"
 
 	"github.com/ha-install/ha-install/provision/etcd"
 	"github.com/ha-install/ha-install/provision/quorum"
+	"github.com/ha-install/ha-install/test/stopwatch"
 )
 
 // Like status, this judges the cluster over fresh connections. The verdict must be correct and
@@ -37,33 +39,24 @@ func TestJudgeIsRightAndInTime(t *testing.T) {
 	} {
 		t.Run(row.name, func(t *testing.T) {
 			t.Parallel()
-			c := Start(t, 3)
-			v := c.Ready(c.Connect())
-			leader, others := c.Member(v.LeaderName), []*Member{}
-			for _, m := range c.Members {
-				if m != leader {
-					others = append(others, m)
+			stopwatch.WithinAfter(t, budget+300*time.Millisecond, "the verdict", func() func() {
+				c := Start(t, 3)
+				leader := c.Member(c.Ready(c.Connect()).LeaderName)
+				others := slices.DeleteFunc(slices.Clone(c.Members), func(m *Member) bool { return m == leader })
+				row.fault(c, leader, others[0], others[1])
+				if !strings.HasSuffix(row.name, "just now") {
+					time.Sleep(3 * time.Second) // long enough for an election
 				}
-			}
-			row.fault(c, leader, others[0], others[1])
-			if !strings.HasSuffix(row.name, "just now") {
-				time.Sleep(3 * time.Second) // long enough for an election
-			}
-			ctx, cancel := context.WithTimeout(bg, budget)
-			defer cancel()
-			began := time.Now()
-			v = c.Connect().ProbeSettled(ctx, etcd.Options{ReadOnly: true, Disk: true, Inputs: true})
-			took := time.Since(began)
-			t.Logf("%s in %s", v.State, took.Round(time.Millisecond))
-			hit := 0
-			for _, m := range v.Members {
-				if m.State == row.is {
-					hit++
+				return func() {
+					ctx, cancel := context.WithTimeout(bg, budget)
+					defer cancel()
+					v := c.Connect().ProbeSettled(ctx, etcd.Options{ReadOnly: true, Disk: true, Inputs: true})
+					hit := slices.DeleteFunc(slices.Clone(v.Members), func(m quorum.Member) bool { return m.State != row.is })
+					if v.State != row.state || len(hit) != row.hit {
+						t.Errorf("%s (%v), %d are %s; want %s, %d\n%+v", v.State, v.Reasons, len(hit), row.is, row.state, row.hit, v.Members)
+					}
 				}
-			}
-			if v.State != row.state || hit != row.hit || took > budget+300*time.Millisecond {
-				t.Errorf("%s (%v), %d are %s, in %s; want %s, %d\n%+v", v.State, v.Reasons, hit, row.is, took, row.state, row.hit, v.Members)
-			}
+			})
 		})
 	}
 }
