@@ -37,8 +37,11 @@ var (
 	atMovedName = labEndpoint{mode: "dedicated", name: labName, vip: otherVIP, port: 6443}
 )
 
+func moving(from, to labEndpoint) func(*testing.T) {
+	return func(t *testing.T) { moveEndpoint(t, from, to) }
+}
+
 func endpointSuite() []part {
-	moving := func(from, to labEndpoint) func(*testing.T) { return func(t *testing.T) { moveEndpoint(t, from, to) } }
 	return []part{
 		{"another VIP", moving(atLabVIP, atOtherVIP)},
 		{"to local", moving(atOtherVIP, atEachNode)},
@@ -46,6 +49,11 @@ func endpointSuite() []part {
 		{"going back", endpointGoesBack},
 		{"another port", moving(atLabVIP, atOtherPort)},
 		{"a backup of the old endpoint", restoreUnderAnotherEndpoint},
+	}
+}
+
+func endpointModesSuite() []part {
+	return []part{
 		{"to the masters", moving(atLabVIP, atMasters)},
 		{"from the masters to local", moving(atMasters, atEachNode)},
 		{"from local to the masters", moving(atEachNode, atMasters)},

@@ -233,9 +233,10 @@ func suites() map[string][]part {
 			{"reset", routedReset},
 			{"the router is removed", leaveRouted},
 		},
-		"endpoint":  append([]part{fresh}, endpointSuite()...),
-		"cilium":    ciliumSuite(),
-		"to-cilium": networkMoveSuite(),
+		"endpoint":       append([]part{fresh}, endpointSuite()...),
+		"endpoint-modes": append([]part{fresh}, endpointModesSuite()...),
+		"cilium":         ciliumSuite(),
+		"to-cilium":      networkMoveSuite(),
 		"routed-tenants": {
 			{"IPv4", func(t *testing.T) { tenantsBehindTheRouter(t, false) }},
 			{"the router is removed", leaveRouted},
