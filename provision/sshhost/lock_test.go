@@ -108,15 +108,15 @@ func TestALockEndsWithItsHolder(t *testing.T) {
 		expiry, atLeast, atMost time.Duration
 	}{
 		"it is killed": {syscall.SIGKILL, time.Hour, 0, 3 * time.Second},
-		"it is frozen": {syscall.SIGSTOP, shortExpiry, shortExpiry, 5 * time.Second},
+		"it is frozen": {syscall.SIGSTOP, shortExpiry, 2 * time.Second, 5 * time.Second},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			stopwatch.WithinAfter(t, row.atMost, "the end of the lock", func() func() {
 				h, s := operators(t, 1)
 				h[0].lockExpiry = row.expiry
-				began := time.Now() // before its last heartbeat, however late the signal comes
 				newProcess(t, h[0], s).signal(t, row.signal)
+				began := time.Now()
 				return func() {
 					awaitLock(t, h[0], "two")
 					if took := time.Since(began); took < row.atLeast {

@@ -100,7 +100,6 @@ func TestFault23HungMemberIsFoundAndDelaysNobody(t *testing.T) {
 		}
 	}
 	stopwatch.WithinAfter(t, 7*time.Second, "a probe on an open connection", func() func() {
-		c.Net.Thaw(hung)
 		c.Ready(m)
 		c.Net.Freeze(hung)
 		return found

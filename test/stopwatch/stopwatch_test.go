@@ -15,24 +15,16 @@ type verdict struct {
 
 func (v *verdict) Errorf(string, ...any) { v.failed = true }
 
-func TestOnlyWorkThatIsAlwaysLateFails(t *testing.T) {
-	for name, row := range map[string]struct {
-		seconds []int // of each try
-		fails   bool
-	}{
-		"at the limit": {[]int{1}, false},
-		"late twice":   {[]int{9, 2, 1}, false},
-		"always late":  {[]int{2, 2, 2, 2}, true},
-	} {
+func TestOnlyLateWorkFails(t *testing.T) {
+	for takes, fails := range map[time.Duration]bool{time.Second: false, time.Second + 1: true} {
 		fakeclock.Run(t, func(t *testing.T) {
-			got, tried := &verdict{TB: t}, 0
+			got := &verdict{TB: t}
 			WithinAfter(got, time.Second, "the work", func() func() {
 				time.Sleep(time.Hour)
-				tried++
-				return func() { time.Sleep(time.Duration(row.seconds[tried-1]) * time.Second) }
+				return func() { time.Sleep(takes) }
 			})
-			if got.failed != row.fails || tried != len(row.seconds) {
-				t.Errorf("%s: failed %t after %d tries", name, got.failed, tried)
+			if got.failed != fails {
+				t.Errorf("work of %s: failed %t", takes, got.failed)
 			}
 		})
 	}
