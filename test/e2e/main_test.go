@@ -50,7 +50,10 @@ func TestMain(m *testing.M) {
 		fmt.Fprintln(os.Stderr, "e2e:", err)
 		os.Exit(1)
 	}
-	os.Exit(m.Run())
+	restore := weighLikeAHost()
+	code := m.Run()
+	restore()
+	os.Exit(code)
 }
 
 // setUp finds the program and starts the lab. HA_INSTALL_BIN overrides the program
