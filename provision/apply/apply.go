@@ -94,6 +94,8 @@ func withAddons(k *node.Kit, consent addons.Consent) Hooks {
 // Hooks are the steps that a workflow adds to an install.
 type Hooks struct {
 	AfterMarking, BeforeBalancers, BeforeInit, BeforeJoin, BeforePods, Last []phase.Stage
+	// BeforeProof follows the last change to the network's pods, and precedes the proof of the data path.
+	BeforeProof []phase.Stage
 	// Checks must pass before a running cluster is changed.
 	Checks []phase.Check
 	// MovesNetwork means that BeforeJoin takes the nodes from another pod network to the inventory's.
@@ -122,6 +124,8 @@ func Stages(k *node.Kit, hooks Hooks) []phase.Stage {
 		workers(k, hooks),
 		hooks.BeforePods,
 		pods(k, &dns),
+		hooks.BeforeProof,
+		[]phase.Stage{phase.One(podnetwork.VerifyDataPath(k))},
 		hooks.Lacks.Stages(k), // before the last check: broken pods must not prevent backups
 		[]phase.Stage{phase.One(dns.VerifyPods(k.Session))},
 		hooks.Last,
@@ -228,7 +232,7 @@ func pods(k *node.Kit, dns *podnetwork.DNSRollout) []phase.Stage {
 	if !newCluster(k) {
 		stages = append(stages, phase.One(podnetwork.ReconcilePolicy(k, false)))
 	}
-	return append(stages, phase.One(podnetwork.VerifyDataPath(k)))
+	return stages
 }
 
 // newCluster reports whether the run creates an empty cluster.

@@ -80,8 +80,10 @@ func (m *move) begin() []phase.Stage {
 			phase.InParallel(m.Cluster.ControlPlanes(), m.documents),
 			phase.One(m.restartProxies()),
 		}),
+		// One DaemonSet rolls out at a time, so that no node replaces several of its network's pods at once.
+		BeforePods:  []phase.Stage{phase.One(m.awaitDaemons("network-daemons"))},
+		BeforeProof: []phase.Stage{phase.One(m.awaitDaemons("daemons"))},
 		Last: []phase.Stage{
-			phase.One(m.awaitDaemons()),
 			m.record("moved", state.EndpointMoved),
 			phase.One(m.advise(m.nextSteps)),
 		},

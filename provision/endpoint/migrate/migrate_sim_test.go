@@ -6,7 +6,9 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"sync"
 	"testing"
+	"time"
 
 	corev1 "k8s.io/api/core/v1"
 
@@ -19,6 +21,7 @@ import (
 	"github.com/ha-install/ha-install/provision/session"
 	"github.com/ha-install/ha-install/test/clusters"
 	"github.com/ha-install/ha-install/test/fakeclock"
+	"github.com/ha-install/ha-install/test/kubeapi"
 	"github.com/ha-install/ha-install/test/scenario"
 	"github.com/ha-install/ha-install/test/sim"
 )
@@ -122,6 +125,45 @@ func TestEveryModeFollowsEveryOther(t *testing.T) {
 				t.Fatal(wrong)
 			}
 			from = to
+		}
+	})
+}
+
+func TestTheDataPathIsProvenWithTheNewPods(t *testing.T) {
+	installed(t, dedicated, func(t *testing.T, w *sim.World) {
+		var mu sync.Mutex
+		var rolling, begun []string
+		control := w.API.React
+		w.API.React = func(verb, resource, namespace, name string) {
+			control(verb, resource, namespace, name)
+			if resource != "daemonsets" || verb == "DELETE" {
+				return
+			}
+			mu.Lock()
+			defer mu.Unlock()
+			if len(rolling) > 0 {
+				t.Errorf("%s of DaemonSet %s/%s while %q rolls out", verb, namespace, name, rolling)
+			}
+			if begun = append(begun, verb); verb == "POST" { // the proof's pods
+				return
+			}
+			observe := func(generation int) {
+				set := w.API.Get(resource, namespace, name)
+				set["metadata"].(kubeapi.Object)["generation"], set["status"] = 2, kubeapi.Object{"observedGeneration": generation}
+				w.API.Set(resource, namespace, name, set)
+			}
+			rolling = append(rolling, name)
+			observe(1)
+			time.AfterFunc(time.Minute, func() {
+				mu.Lock()
+				defer mu.Unlock()
+				rolling = rolling[1:]
+				observe(2)
+			})
+		}
+		mustRun(t, w, otherVIP, begin, dedicated)
+		if want := []string{"PATCH", "PATCH", "POST"}; !slices.Equal(begun, want) {
+			t.Errorf("writes of DaemonSets: %q, want %q: flannel, the firewall, and the proof", begun, want)
 		}
 	})
 }

@@ -48,8 +48,8 @@ func (m *move) restartProxies() phase.Phase {
 	}
 }
 
-// awaitDaemons waits for the DaemonSets to which apply's steps have given the endpoint.
-func (m *move) awaitDaemons() phase.Phase {
+// awaitDaemons waits for the DaemonSets to which apply's steps have given the endpoint so far.
+func (m *move) awaitDaemons(name string) phase.Phase {
 	rolledOut := phase.Check{Name: "the DaemonSets to use " + m.Endpoint(), Run: m.WithAPI(func(ctx context.Context, client *kube.Client) error {
 		for _, namespace := range repoint.Namespaces {
 			sets, err := client.AppsV1().DaemonSets(namespace).List(ctx, metav1.ListOptions{})
@@ -64,5 +64,5 @@ func (m *move) awaitDaemons() phase.Phase {
 		}
 		return nil
 	})}
-	return phase.Phase{Name: "daemons", Gate: []phase.Check{rolledOut}, GateTimeout: daemons.Timeout(m.Session)}
+	return phase.Phase{Name: name, Gate: []phase.Check{rolledOut}, GateTimeout: daemons.Timeout(m.Session)}
 }
