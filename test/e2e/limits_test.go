@@ -3,6 +3,7 @@
 package e2e
 
 import (
+	"flag"
 	"runtime"
 	"time"
 
@@ -33,11 +34,17 @@ const fullRate = 20
 // plannedRate is for planned work, which may fail no write. To serve the full rate, the hosts need three quarters
 // of two cores, and a booting master takes half. Requests then time out, whatever ha-install does.
 func plannedRate() int {
-	if runtime.NumCPU() > 2 {
+	switch {
+	case *writeRate > 0:
+		return *writeRate
+	case runtime.NumCPU() > 2:
 		return fullRate
 	}
 	return 10
 }
+
+// writeRate tells full cores from a fault of the product. No make target sets it, so no recorded run has it.
+var writeRate = flag.Int("writes", 0, "writes a second of each probe during planned work, instead of the usual rate")
 
 // crowdedRate is for clients beside work that fills two cores by itself, such as a drill under a
 // database, Cilium's compilers, or a boot of all hosts. Those drills also get a tenth of the usual lookups.
