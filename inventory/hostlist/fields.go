@@ -9,6 +9,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"unicode/utf8"
 
 	"k8s.io/apimachinery/pkg/util/validation"
 
@@ -19,7 +20,7 @@ import (
 var (
 	dnsName     = regexp.MustCompile(`^[A-Za-z0-9_]([\w.-]{0,251}[A-Za-z0-9.])?$`)
 	userName    = regexp.MustCompile(`^\w[\w.$-]{0,63}$`)
-	keyPath     = regexp.MustCompile(`^[^\pC]{1,255}$`)
+	keyPath     = regexp.MustCompile(`^[^\pC]+$`)
 	placeholder = regexp.MustCompile(`\{\{|\{%|\$\{|^\$\w`)
 )
 
@@ -40,9 +41,12 @@ func isNetwork(text string) bool {
 	return err == nil
 }
 
+// maxKeyPath is no part of keyPath, because a counted class of that size takes 10 MB at every start of the program.
+const maxKeyPath = 255
+
 // isKeyPath rejects a key that stands in the place of its path, also in base64.
 func isKeyPath(text string) bool {
-	return keyPath.MatchString(text) && !strings.Contains(text, "PRIVATE KEY") && !strings.HasPrefix(text, "LS0tLS1")
+	return utf8.RuneCountInString(text) <= maxKeyPath && keyPath.MatchString(text) && !strings.Contains(text, "PRIVATE KEY") && !strings.HasPrefix(text, "LS0tLS1")
 }
 
 // whyUnusable says why a value is not text of the wanted form, or "" if it is.
