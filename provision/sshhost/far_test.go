@@ -179,3 +179,23 @@ func TestAnUnchangedProgramIsHashedOnce(t *testing.T) {
 	wantSum("unchanged", planted, 1)
 	wantSum("changed, with its old size and date", write('b'), 1)
 }
+
+func TestAnUploadedProgramIsNotHashedAgain(t *testing.T) {
+	t.Parallel()
+	h, _ := dial(t, sshd.Options{}, "root")
+	locked(t, h, "op", "1", host.LockHooks{})
+	f := host.File{Path: filepath.Join(t.TempDir(), "a program"), Mode: 0o755, Content: make([]byte, 8<<20)}
+	must[bool](t)(h.Upload(testContext(t), f))
+	records := must[[]string](t)(filepath.Glob(filepath.Join(h.sumsDir, "*")))
+	if len(records) != 1 {
+		t.Fatalf("the upload left the records %q, want one", records)
+	}
+	sum, planted := fmt.Appendf(nil, "%x", sha256.Sum256(f.Content)), strings.Repeat("0", 2*sha256.Size)
+	stamp, right := bytes.CutPrefix(must[[]byte](t)(os.ReadFile(records[0])), sum)
+	if err := os.WriteFile(records[0], append([]byte(planted), stamp...), 0o600); err != nil || !right {
+		t.Fatalf("the record lacks the program's sum, or cannot be written: %v", err)
+	}
+	if got := must[map[string]host.FileInfo](t)(h.Stat(testContext(t), f.Path))[f.Path].Sum; got != planted {
+		t.Errorf("the sum is %s, want that of the record", got)
+	}
+}

@@ -16,6 +16,7 @@ import (
 	"github.com/pkg/sftp"
 
 	"github.com/ha-install/ha-install/provision/host"
+	"github.com/ha-install/ha-install/provision/internal/sums"
 	"github.com/ha-install/ha-install/provision/phase"
 	"github.com/ha-install/ha-install/templates/timing"
 )
@@ -23,7 +24,8 @@ import (
 // The scripts are constant; what varies is given to them as arguments.
 var (
 	//go:embed scripts/stat.sh
-	statScript string
+	statBody   string
+	statScript = sums.Functions + statBody
 	//go:embed scripts/read.sh
 	readScript string
 	//go:embed scripts/aside.sh
@@ -134,11 +136,8 @@ func (h *SSH) Stat(ctx context.Context, paths ...string) (map[string]host.FileIn
 	return found, nil
 }
 
-// sumsDir is where a host remembers the checksums of its programs until its next boot; see stat.sh.
-const sumsDir = "/run/ha-install-sums"
-
 func (h *SSH) sumsEnv() map[string]string {
-	env := map[string]string{"SUMS": h.sumsDir}
+	env := map[string]string{sums.Variable: h.sumsDir}
 	if h.fence.Load() != nil { // a verb that takes no lock leaves nothing on a host
 		env["KEEP_SUMS"] = "yes"
 	}

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/ha-install/ha-install/provision/host"
+	"github.com/ha-install/ha-install/provision/internal/sums"
 	"github.com/ha-install/ha-install/provision/sftpio"
 	"github.com/ha-install/ha-install/provision/sshconn"
 )
@@ -61,7 +62,7 @@ type Facts struct {
 var errClosed = errors.New("the host is closed")
 
 func newSSH(cfg sshconn.Config) *SSH {
-	return &SSH{cfg: cfg, stepsDir: host.StepsDir, lockDir: host.LockDir, journalDir: host.JournalDir, sumsDir: sumsDir, lockExpiry: host.LockExpiry}
+	return &SSH{cfg: cfg, stepsDir: host.StepsDir, lockDir: host.LockDir, journalDir: host.JournalDir, sumsDir: sums.Dir, lockExpiry: host.LockExpiry}
 }
 
 // Dial connects, verifies the host key and checks root access. It returns *HostKeyError,

@@ -18,13 +18,15 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/ha-install/ha-install/provision/host"
+	"github.com/ha-install/ha-install/provision/internal/sums"
 )
 
 var (
 	//go:embed scripts/prepare.sh
 	prepareScript string
 	//go:embed scripts/commit.sh
-	commitScript string
+	commitBody   string
+	commitScript = sums.Functions + commitBody
 )
 
 const exitSumDiffers = 45
@@ -71,7 +73,7 @@ func (h *SSH) uploadOnce(ctx context.Context, files []host.File, before []string
 	}
 	for len(todo) > 0 {
 		n := max(1, chunk(commitArgs(todo))/commitFields)
-		_, err := h.exec(ctx, l, execution{argv: script(commitScript, "commit", commitArgs(todo[:n])...), fenced: fencedWork})
+		_, err := h.exec(ctx, l, execution{argv: script(commitScript, "commit", commitArgs(todo[:n])...), env: h.sumsEnv(), fenced: fencedWork})
 		again := err != nil && lost(l, err)
 		if err != nil && !again {
 			return changed, false, h.commitError(todo[0], err)

@@ -50,7 +50,7 @@ var layers = []string{
 	"host etcd kube provision/internal/dependents provision/internal/drift provision/restore/internal/atrest",
 	"objects registry debs rpms quorum phase pki certs bundle sftpio sshconfig probe release failure",
 	"download signature sbom distribution",
-	"units provision/internal/parallel provision/internal/update provision/internal/oneshot provision/internal/podstate",
+	"units provision/internal/parallel provision/internal/update provision/internal/oneshot provision/internal/podstate provision/internal/sums",
 
 	"templates/settings",
 	"templates/kubeadm",

@@ -1,6 +1,7 @@
 # Puts uploaded files in place. Arguments, four a file: final path, SHA-256,
 # mode, "secret" or "". All files are verified, given their mode and flushed
 # before the first one is renamed. Ends with 45 when a sum differs.
+# It follows the functions of package sums.
 part() { t=${1%/*}/.${1##*/}.ha-install-part; }
 
 verify() {
@@ -22,7 +23,7 @@ harden() {
 
 place() {
 	part "$1"
-	mv -fT -- "$t" "$1" || exit 1
+	rename_verified "$t" "$1" "$2" || exit 1
 }
 
 flush() {

@@ -3,9 +3,7 @@
 # for each that is there, a line "--", then "<SHA-256>  <path>" (or " *") for regular
 # files; every record ends with NUL. A missing path is told on standard error.
 # The directory $SUMS, if set, has the sums of large programs; with $KEEP_SUMS, new ones are added.
-
-# Every write changes a file's ctime, which no program can set back.
-stamp() { stat -L -c '%d-%i %s %Z %z' -- "$@" 2>/dev/null; }
+# It follows the functions of package sums.
 
 # learn hashes the program $1 and keeps the sum. It leaves out a file that has just changed: a
 # second write in the same tick of the clock would go unnoticed.
@@ -13,16 +11,15 @@ learn() {
 	[ -n "${KEEP_SUMS-}" ] && [ $(($(date +%s) - changed)) -gt 2 ] || return 1
 	sum=$(openssl dgst -sha256 -r <"$1" || sha256sum <"$1") && [ "$(stamp "$1")" = "$now" ] || return 1
 	sum=${sum%% *}
-	(umask 077 && mkdir -p -- "$SUMS" && printf '%s %s\n' "$sum" "$now" >"$record")
+	keep_sum "$sum" "$now"
 	return 0
 }
 
 # remembered prints the sum of $1, whose stamp is $now, or fails. It notes in $large a file that is slow to hash.
 remembered() {
-	record=${SUMS-}/${now%% *} size=${now#* }
-	changed=${size#* } size=${size%% *}
+	slow_to_hash "$now" || return 1
+	record=${SUMS-}/${now%% *} changed=${now#* * }
 	changed=${changed%% *}
-	[ "${size:-0}" -ge 1048576 ] || return 1
 	if [ -n "${SUMS-}" ] && [ -x "$1" ] && { read -r sum was <"$record" && [ "$was" = "$now" ] || learn "$1"; } 2>/dev/null; then
 		printf '%s  %s\0' "$sum" "$1"
 	else

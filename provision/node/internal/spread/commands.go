@@ -10,6 +10,7 @@ import (
 
 	"github.com/ha-install/ha-install/provision/firewall"
 	"github.com/ha-install/ha-install/provision/host"
+	"github.com/ha-install/ha-install/provision/internal/sums"
 	"github.com/ha-install/ha-install/provision/layout"
 )
 
@@ -18,7 +19,8 @@ var (
 	//go:embed offer.sh
 	OfferScript string
 	//go:embed fetch.sh
-	FetchScript string
+	fetchBody   string
+	FetchScript = sums.Functions + fetchBody
 	//go:embed withdraw.sh
 	WithdrawScript string
 	//go:embed server.sh
@@ -51,7 +53,10 @@ const (
 
 // run runs a script, which gets the key on its input.
 func run(ctx context.Context, h host.Host, script, name, key string, args ...string) (string, error) {
-	out, err := h.Run(ctx, host.Command{Argv: append([]string{"bash", "-c", script, name}, args...), Stdin: strings.NewReader(key + "\n")})
+	out, err := h.Run(ctx, host.Command{
+		Argv: append([]string{"bash", "-c", script, name}, args...), Env: map[string]string{sums.Variable: sums.Dir},
+		Stdin: strings.NewReader(key + "\n"),
+	})
 	return strings.TrimSpace(string(out)), err
 }
 

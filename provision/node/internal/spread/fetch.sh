@@ -3,6 +3,7 @@
 # arguments come four for each file: its path, SHA-256, size and mode. A file gets its name only
 # when its sum is right and it is on the disk. Prints the paths that changed.
 # Ends with 41 if the sender cannot be reached, 42 if it stops sending, and 43 if a sum is wrong.
+# It follows the functions of package sums.
 set -euo pipefail
 address=$1 port=$2 connect_seconds=$3 stall_seconds=$4 pause_seconds=$5
 shift 5
@@ -44,7 +45,7 @@ receive() {
 	has_sum "$part" "$sum" || fail 43 "$path arrived with a wrong checksum"
 	chmod -- "$mode" "$part"
 	sync -- "$part"
-	mv -fT -- "$part" "$path"
+	rename_verified "$part" "$path" "$sum"
 	sync -- "${path%/*}/"
 	echo "$path"
 }

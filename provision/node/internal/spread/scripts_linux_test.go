@@ -21,6 +21,7 @@ import (
 
 	"github.com/ha-install/ha-install/provision/firewall"
 	"github.com/ha-install/ha-install/provision/host"
+	"github.com/ha-install/ha-install/provision/internal/sums"
 	"github.com/ha-install/ha-install/provision/phase"
 )
 
@@ -83,6 +84,9 @@ func (m *machine) Run(ctx context.Context, c host.Command) ([]byte, error) {
 	}
 	cmd := exec.CommandContext(ctx, argv[0], argv[1:]...)
 	cmd.Stdin, cmd.Env = c.Stdin, []string{"ROOT=" + m.root, "PATH=" + must(filepath.Abs("testdata/shims")) + ":" + os.Getenv("PATH")}
+	for name, dir := range c.Env {
+		cmd.Env = append(cmd.Env, name+"="+m.root+dir)
+	}
 	out, err := cmd.Output()
 	if exit, ok := errors.AsType[*exec.ExitError](err); ok {
 		err = &host.RunError{Host: m.name, Argv: c.Argv, Code: exit.ExitCode(), Stderr: string(exit.Stderr)}
@@ -167,6 +171,18 @@ func TestEachFileIsUploadedOnce(t *testing.T) {
 		m.wantOnly(t, files[0])
 		m.wantOnly(t, files[1])
 		m.wantClean(t)
+	}
+}
+
+func TestAHostRemembersTheSumOfWhatItFetched(t *testing.T) {
+	all, f := machines(t, 2), program("/bin/a", 8<<20)
+	var r Run
+	defer r.Close(t.Context())
+	upload(t, &r, all[:1], f)
+	upload(t, &r, all[1:], f)
+	records := must(filepath.Glob(all[1].root + sums.Dir + "/*"))
+	if len(records) != 1 || !bytes.HasPrefix(must(os.ReadFile(records[0])), []byte(f.Sum+" ")) {
+		t.Errorf("its records are %q, want one with the sum %s", records, f.Sum)
 	}
 }
 
