@@ -1,3 +1,4 @@
+# shellcheck shell=sh
 # Puts uploaded files in place. Arguments, four a file: final path, SHA-256,
 # mode, "secret" or "". All files are verified, given their mode and flushed
 # before the first one is renamed. Ends with 45 when a sum differs.
