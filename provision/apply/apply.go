@@ -96,6 +96,8 @@ type Hooks struct {
 	AfterMarking, BeforeBalancers, BeforeInit, BeforeJoin, BeforePods, Last []phase.Stage
 	// BeforeProof follows the last change to the network's pods, and precedes the proof of the data path.
 	BeforeProof []phase.Stage
+	// ProofCleanup is how long to wait until the pods and the namespace of that proof are gone.
+	ProofCleanup time.Duration
 	// Checks must pass before a running cluster is changed.
 	Checks []phase.Check
 	// MovesNetwork means that BeforeJoin takes the nodes from another pod network to the inventory's.
@@ -125,7 +127,7 @@ func Stages(k *node.Kit, hooks Hooks) []phase.Stage {
 		hooks.BeforePods,
 		pods(k, &dns),
 		hooks.BeforeProof,
-		[]phase.Stage{phase.One(podnetwork.VerifyDataPath(k))},
+		[]phase.Stage{phase.One(podnetwork.VerifyDataPathAndCleanUp(k, hooks.ProofCleanup))},
 		hooks.Lacks.Stages(k), // before the last check: broken pods must not prevent backups
 		[]phase.Stage{phase.One(dns.VerifyPods(k.Session))},
 		hooks.Last,

@@ -36,6 +36,8 @@ type DataPath struct {
 	Tell func(string)
 	// DualStack repeats each request over IPv6.
 	DualStack bool
+	// Cleanup is how long a probe that has passed waits for its pods and its namespace to be gone.
+	Cleanup time.Duration
 }
 
 // ProbeDataPath starts a pod on every node. From each node it requests every other pod by
@@ -46,8 +48,10 @@ func (c *Client) ProbeDataPath(ctx context.Context, d DataPath) (err error) {
 	defer cancel()
 	namespace, err := c.CreateTempNamespace(ctx, probeNamespace)
 	defer func() {
-		if left := c.DeleteTempNamespace(ctx, namespace, 0, d.Tell); err == nil {
-			err = left
+		if err != nil {
+			_ = c.DeleteTempNamespace(ctx, namespace, 0, d.Tell) // the next probe deletes it
+		} else {
+			err = c.DeleteTempNamespace(ctx, namespace, d.Cleanup, d.Tell)
 		}
 	}()
 	if err != nil {

@@ -8,6 +8,7 @@ import (
 	"maps"
 	"slices"
 	"strings"
+	"time"
 
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
@@ -23,7 +24,10 @@ import (
 // VerifyDataPath runs a pod on every node and checks that each reaches all others by pod IP,
 // Service and DNS name. It runs once per set of nodes and network. The result is
 // recorded in the cluster, so a second apply changes nothing.
-func VerifyDataPath(k *node.Kit) phase.Phase {
+func VerifyDataPath(k *node.Kit) phase.Phase { return VerifyDataPathAndCleanUp(k, 0) }
+
+// VerifyDataPathAndCleanUp is VerifyDataPath, and then waits up to cleanup until the pods are gone.
+func VerifyDataPathAndCleanUp(k *node.Kit, cleanup time.Duration) phase.Phase {
 	return phase.Phase{
 		Name: "data-path",
 		Done: session.FromAPI(k.Session, func(ctx context.Context, client *kube.Client) (bool, error) {
@@ -53,7 +57,7 @@ func VerifyDataPath(k *node.Kit) phase.Phase {
 				return awaitPods(ctx, k.Session, what, check)
 			}
 			dataPath := kube.DataPath{
-				Image: k.ProbeImage(), Domain: k.Cluster.Spec.Network.DNSDomain, Except: except,
+				Image: k.ProbeImage(), Domain: k.Cluster.Spec.Network.DNSDomain, Except: except, Cleanup: cleanup,
 				Wait: wait, Tell: phase.Teller(ctx), DualStack: k.Cluster.Spec.Network.DualStack(),
 			}
 			if err := client.ProbeDataPath(ctx, dataPath); err != nil {

@@ -8,6 +8,7 @@ package migrate
 import (
 	"context"
 	"slices"
+	"time"
 
 	"github.com/ha-install/ha-install/inventory"
 	"github.com/ha-install/ha-install/provision/apply"
@@ -28,6 +29,10 @@ type Options struct {
 	Finish           bool // end the old endpoint
 	IgnoreOldClients bool // finish although clients may still use it
 }
+
+// proofCleanup lets the first run end on a calm cluster, because users move their clients next. Deleting a
+// namespace burdens the API server of the leading controller manager, whose host may also have the VIP.
+const proofCleanup = 30 * time.Second
 
 // move is one run of `ha-install migrate endpoint`.
 type move struct {
@@ -81,8 +86,9 @@ func (m *move) begin() []phase.Stage {
 			phase.One(m.restartProxies()),
 		}),
 		// One DaemonSet rolls out at a time, so that no node replaces several of its network's pods at once.
-		BeforePods:  []phase.Stage{phase.One(m.awaitDaemons("network-daemons"))},
-		BeforeProof: []phase.Stage{phase.One(m.awaitDaemons("daemons"))},
+		BeforePods:   []phase.Stage{phase.One(m.awaitDaemons("network-daemons"))},
+		BeforeProof:  []phase.Stage{phase.One(m.awaitDaemons("daemons"))},
+		ProofCleanup: proofCleanup,
 		Last: []phase.Stage{
 			m.record("moved", state.EndpointMoved),
 			phase.One(m.advise(m.nextSteps)),

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -166,6 +167,30 @@ func TestTheDataPathIsProvenWithTheNewPods(t *testing.T) {
 			t.Errorf("writes of DaemonSets: %q, want %q: flannel, the firewall, and the proof", begun, want)
 		}
 	})
+}
+
+func TestTheRunWaitsAWhileForItsProofToVanish(t *testing.T) {
+	for lasts, awaited := range map[time.Duration]bool{20 * time.Second: true, time.Hour: false} {
+		installed(t, dedicated, func(t *testing.T, w *sim.World) {
+			var proof atomic.Pointer[string]
+			control := w.API.React
+			w.API.React = func(verb, resource, namespace, name string) {
+				control(verb, resource, namespace, name)
+				if verb != "POST" || resource != "daemonsets" {
+					return
+				}
+				proof.Store(&namespace)
+				o := w.API.Get("namespaces", "", namespace)
+				o["metadata"].(kubeapi.Object)["finalizers"] = []string{"kubernetes"}
+				w.API.Set("namespaces", "", namespace, o)
+				time.AfterFunc(lasts, func() { w.API.Remove("namespaces", "", namespace) })
+			}
+			mustRun(t, w, otherVIP, begin, dedicated)
+			if gone := w.API.Get("namespaces", "", *proof.Load()) == nil; gone != awaited {
+				t.Errorf("a namespace that lasts %s is gone at the end: %t", lasts, gone)
+			}
+		})
+	}
 }
 
 func TestTheOldIPv6VIPWorksUntilFinish(t *testing.T) {
