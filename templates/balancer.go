@@ -91,7 +91,7 @@ type balancerView struct {
 	Other                            otherView
 	Ready, Reach                     healthCheck // of /readyz, and of the TCP port
 	Agent                            agent
-	Many                             bool // so many nodes ask for /readyz that each does so rarely
+	Rare                             bool // /readyz is asked rarely, and may take as long
 
 	ConnectTimeout, DownInterval, ProbeInterval time.Duration
 }
@@ -157,7 +157,7 @@ var errNoCA = errors.New("no CA: the health checks would trust anybody")
 
 // haproxyView has what all modes share.
 func haproxyView(c *inventory.Cluster) balancerView {
-	return balancerView{
+	view := balancerView{
 		Cluster: c.Metadata.Name, Socket: HAProxySocket, Backend: HAProxyBackend, CA: HAProxyCAPath,
 		Servers:        servers(c.ControlPlanes(), APIServerPort),
 		MaxConnections: apiConnections, APIConnections: apiConnections,
@@ -168,6 +168,10 @@ func haproxyView(c *inventory.Cluster) balancerView {
 		ConnectTimeout: timing.ConnectTimeout, DownInterval: time.Second, ReachProbe: HAProxyReachProbe,
 		EtcdProbe: HAProxyEtcdProbe, ProbeInterval: timing.EtcdProbeInterval,
 	}
+	if view.Rare = len(view.Servers) == 1; view.Rare {
+		view.Ready.Interval, view.Ready.Retry = timing.SoleReadyInterval, timing.SoleReadyRetry
+	}
+	return view
 }
 
 func checkBalancer(c *inventory.Cluster, h inventory.Host, b Balancer) error {

@@ -17,7 +17,8 @@ func localBalancerFiles(c *inventory.Cluster, h inventory.Host, b Balancer) ([]F
 	view := haproxyView(c)
 	view.Bind, view.Other = c.Spec.Endpoint.Address(), otherEndpoint(c, h, "")
 	view.Agent = agent{HAProxyAgent, agentHost, c.Spec.Endpoint.Port, timing.AgentInterval}
-	if view.Many = len(c.Nodes()) > timing.LocalFewNodes; view.Many {
+	if !view.Rare && len(c.Nodes()) > timing.LocalFewNodes {
+		view.Rare = true
 		view.Ready.Interval, view.Ready.Retry, view.Ready.Failures = timing.LocalReadyInterval, timing.CheckRetry, timing.LocalChecksToFail
 		view.DownInterval = timing.LocalDownInterval
 	}

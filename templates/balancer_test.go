@@ -94,7 +94,7 @@ func TestBalancerProgramsAcceptTheirFiles(t *testing.T) {
 	named.Spec.LoadBalancer.VIP = "198.51.100.99"
 	masters := clusters.Prod()
 	clusters.OnMasters(masters)
-	for name, c := range map[string]*inventory.Cluster{"two": clusters.Prod(), "one": alone, "IPv6": six, "a DNS name": named, "on the masters": masters, "local": clusters.BalancedLocally(masters)} {
+	for name, c := range map[string]*inventory.Cluster{"two": clusters.Prod(), "one": alone, "one master": oneMaster(clusters.Prod(), 1), "IPv6": six, "a DNS name": named, "on the masters": masters, "local": clusters.BalancedLocally(masters)} {
 		t.Run(name, func(t *testing.T) {
 			list, err := BalancerFiles(c, append(c.Balancers(), c.Nodes()...)[0], Balancer{Interface: iface, CAPEM: caPEM(t)})
 			if err != nil {

@@ -33,6 +33,15 @@ const (
 	ReadyRetry = 20 * time.Millisecond
 )
 
+// The same question for a cluster's only master. Its clients have nowhere else to go, so cutting them
+// only adds their handshakes and lists to its load.
+const (
+	// SoleReadyInterval is the pause between two questions, and the time that one may take.
+	SoleReadyInterval = 4 * time.Second
+	// SoleReadyRetry is the pause after a failure, so that errors too take seconds to add up.
+	SoleReadyRetry = time.Second
+)
+
 // API servers are paused while etcd's leadership moves, so that no write is dropped.
 const (
 	// PauseAckTimeout limits how long the scripts may take to acknowledge a pause or resume.
