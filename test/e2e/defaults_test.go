@@ -16,6 +16,16 @@ import (
 
 const emulatedMaster = "vm-4"
 
+// Two idle emulated nodes need most of two cores. When a pod starts, the controller manager then loses
+// its lease, and its restart costs it the next one. So the nodes' services get the thrifty settings of
+// the lab's containers, and yield to the control plane. The pods' own settings stay as they are shipped.
+const (
+	thriftyServices = `mkdir -p /etc/systemd/system.conf.d &&
+printf '[Manager]\nTimerSlackNSec=2ms\nDefaultEnvironment=GOMAXPROCS=1 GOGC=200\n' >/etc/systemd/system.conf.d/lab.conf &&
+systemctl daemon-reexec`
+	podsFirst = "systemctl set-property system.slice CPUWeight=40"
+)
+
 // shippedDefaults installs the README's inventory on a master and a worker with their own kernels.
 // Only the hosts, the login and the mirror are the lab's.
 func shippedDefaults(t *testing.T) {
@@ -23,7 +33,9 @@ func shippedDefaults(t *testing.T) {
 	for _, machine := range nodes {
 		needMachine(t, machine)
 		shell(t, machine, swapOff)
+		shell(t, machine, thriftyServices)
 	}
+	shell(t, emulatedMaster, podsFirst)
 	path := writeInventory(t, append([]string{"lb-1"}, nodes...), func(d document) {
 		shipped := readmesInventory(t)
 		for _, field := range []string{"hosts", "ssh", "software"} {

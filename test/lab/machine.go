@@ -71,6 +71,9 @@ func (l *Lab) StartMachine(ctx context.Context, log io.Writer, name string) (sto
 	if err != nil {
 		return nil, err
 	}
+	if m.Role == "control-plane" { // its leases last seconds, and a worker's almost a minute
+		argv = append([]string{"nice", "-n", "-5"}, argv...)
+	}
 	emulator := exec.Command(argv[0], argv[1:]...)
 	emulator.Env = append(os.Environ(), "TMPDIR="+dir) // for what the machine writes
 	emulator.Stderr = log
