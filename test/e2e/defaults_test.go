@@ -50,9 +50,25 @@ func shippedDefaults(t *testing.T) {
 			t.Errorf("%s: cgroups, the systemd driver's slice and the kubelet are %q", host, got)
 		}
 	}
-	awaitFaultless(t, path, 5*time.Minute)
+	awaitEmulatedFaultless(t, path)
 	if n := ha(t, "apply", "-o", "json", path).changed(t); n != 0 {
 		t.Errorf("a second apply changed %d steps", n)
+	}
+}
+
+// awaitEmulatedFaultless is awaitFaultless for a cluster with an emulated master.
+func awaitEmulatedFaultless(t *testing.T, path string) {
+	for tries := 1; ; tries++ {
+		time.Sleep(emulatedStatusPause)
+		s, r := askStatus(t, path, "--timeout", emulatedStatusTimeout.String())
+		err := s.faultless()
+		t.Logf("status %d took %s; faults: %v", tries, r.took.Round(time.Second), err)
+		if err == nil {
+			return
+		}
+		if tries == 5 {
+			t.Fatalf("not healthy\n%s", r.tail())
+		}
 	}
 }
 

@@ -28,6 +28,13 @@ const databaseGapLimit = 15 * time.Second
 // cores. TestStatusAnswersInTime checks the five-second promise on a fake clock.
 const statusLimit = 9 * time.Second
 
+// An emulated master needs about twenty times as long as a container, and seconds for one login. So status
+// gets more time there. One status after the other would starve the control plane that it asks about.
+const (
+	emulatedStatusTimeout = 2 * time.Minute
+	emulatedStatusPause   = time.Minute
+)
+
 // fullRate is the writes a second of each probe, as in a drill.
 const fullRate = 20
 
