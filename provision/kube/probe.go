@@ -220,12 +220,24 @@ func (c *Client) probePods(ctx context.Context, namespace string, except []strin
 		}
 	}
 	if len(without) > 0 {
-		return nil, errors.New("no pod on " + strings.Join(without, ", ") + c.lastWarnings(ctx, namespace, "DaemonSet")[probeName])
+		why := c.lastWarnings(ctx, namespace, "DaemonSet")[probeName]
+		if len(list.Items) == 0 {
+			why += c.noLeader(ctx)
+		}
+		return nil, errors.New("no pod on " + strings.Join(without, ", ") + why)
 	}
 	if len(list.Items) != len(nodes.Items) {
 		return nil, fmt.Errorf("%d pods on %d nodes", len(list.Items), len(nodes.Items))
 	}
 	return list.Items, nil
+}
+
+// noLeader says so if the controller manager or the scheduler does not work, which leaves no event.
+func (c *Client) noLeader(ctx context.Context) string {
+	if _, err := c.Leaders(ctx); err != nil {
+		return "; " + err.Error()
+	}
+	return ""
 }
 
 func hasPodOn(pods []corev1.Pod, node string) bool {

@@ -164,6 +164,22 @@ func TestProbeSaysWhichNodeHasNoPod(t *testing.T) {
 	wantError(t, err, "no pod on w-1")
 }
 
+func TestProbeNamesAControllerManagerThatMakesNoPods(t *testing.T) {
+	for age, want := range map[time.Duration]string{
+		0:         "no pod on w-1",
+		time.Hour: "no pod on w-1; kube-controller-manager: last leader cp-1 has not renewed for 1h0m",
+	} {
+		api, client := newAPI(t)
+		setNode(api, "w-1", "", nil)
+		setLease(api, "kube-controller-manager", "cp-1_0f1e", age)
+		setLease(api, "kube-scheduler", "cp-1_a2b3", 0)
+		_, err := client.probePods(t.Context(), "probe", nil)
+		if wantError(t, err, want); age == 0 && err.Error() != want {
+			t.Errorf("it blames a leader that works: %v", err)
+		}
+	}
+}
+
 func TestProbeQuotesWhyItsPodsAreNotMade(t *testing.T) {
 	api, client := newAPI(t)
 	setNode(api, "w-1", "", nil)
