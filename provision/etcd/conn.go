@@ -78,7 +78,7 @@ func connect(ctx context.Context, to string, via Target, cfg *tls.Config) (*conn
 			}),
 			grpc.WithConnectParams(grpc.ConnectParams{
 				Backoff:           backoff.Config{BaseDelay: 100 * time.Millisecond, Multiplier: 1.5, MaxDelay: time.Second},
-				MinConnectTimeout: max(timing.LinkOf(ctx).Allow(DialTimeout, timing.HandshakeTrips)-time.Since(began), time.Millisecond), // what is left for the TLS handshake
+				MinConnectTimeout: max(timing.Allow(ctx, DialTimeout, timing.HandshakeTrips)-time.Since(began), time.Millisecond), // what is left for the TLS handshake
 			}),
 		},
 	})
@@ -92,7 +92,7 @@ func connect(ctx context.Context, to string, via Target, cfg *tls.Config) (*conn
 
 // dial makes a TCP connection within DialTimeout.
 func (t Target) dial(ctx context.Context, addr string) (net.Conn, error) {
-	return within(ctx, timing.LinkOf(ctx).Allow(DialTimeout, timing.CallTrips), func(ctx context.Context) (net.Conn, error) {
+	return within(ctx, timing.Allow(ctx, DialTimeout, timing.CallTrips), func(ctx context.Context) (net.Conn, error) {
 		return t.Dial(ctx, "tcp", addr)
 	}, func(nc net.Conn) { nc.Close() })
 }

@@ -166,7 +166,7 @@ func (m *Members) clientTLS(ctx context.Context, t Target) (*tls.Config, error) 
 		return c.cfg, nil
 	}
 	read := m.reading.DoChan(t.Name, func() (any, error) { // concurrent callers share the read
-		cfg, err := within(context.WithoutCancel(ctx), timing.LinkOf(ctx).Allow(DialTimeout, timing.ReadTrips), t.TLS, func(*tls.Config) {})
+		cfg, err := within(context.WithoutCancel(ctx), timing.Allow(ctx, DialTimeout, timing.ReadTrips), t.TLS, func(*tls.Config) {})
 		m.mu.Lock()
 		defer m.mu.Unlock()
 		if err == nil && forgotten == m.forgotten[t.Name] {

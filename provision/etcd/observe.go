@@ -140,7 +140,7 @@ func (m *Members) details(ctx context.Context, c *conn, v *quorum.View) {
 	// Hung requests must leave time for the final status.
 	asked, cancel := ctx, context.CancelFunc(func() {})
 	if deadline, bounded := ctx.Deadline(); bounded {
-		asked, cancel = context.WithDeadline(ctx, deadline.Add(-timing.LinkOf(ctx).Allow(lastStatus, timing.CallTrips)))
+		asked, cancel = context.WithDeadline(ctx, deadline.Add(-timing.Allow(ctx, lastStatus, timing.CallTrips)))
 	}
 	defer cancel()
 	wg.Go(func() { v.Serializable = c.read(asked, clientv3.WithSerializable()) })

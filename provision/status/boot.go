@@ -98,7 +98,7 @@ const inspectTimeout = 15 * time.Second
 // RequireBootable refuses to reboot hosts that lack something which their next boot needs.
 func RequireBootable(ctx context.Context, s *session.Session, hosts []inventory.Host) error {
 	found, err := session.Gather(ctx, s, hosts, func(ctx context.Context, ih inventory.Host, h host.Host) ([]declared.Gap, error) {
-		ctx, cancel := timing.WithTimeout(ctx, s.ScaleTimeout(inspectTimeout), timing.SurveyTrips)
+		ctx, cancel := timing.WithTimeout(ctx, timing.ForHosts(inspectTimeout, len(s.Cluster.Spec.Hosts)), timing.SurveyTrips)
 		defer cancel()
 		return declared.Inspect(ctx, h, s.Cluster, ih)
 	})

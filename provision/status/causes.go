@@ -362,6 +362,9 @@ func (c *evaluation) uncheckedCauses() []Cause {
 	late := c.st.extensions.err != nil && statusText(c.st.extensions.err) == noAnswerInTime
 	for _, h := range c.st.Hosts {
 		late = late || h.SSH == OK && slices.ContainsFunc(h.Unchecked, func(s string) bool { return strings.HasSuffix(s, noAnswerInTime) })
+		late = late || h.SSH == OK && slices.ContainsFunc(c.st.Quorum.Members, func(m quorum.Member) bool {
+			return m.Host == h.Name && m.HostDown && strings.Contains(m.Why, "ssh: timeout")
+		})
 	}
 	if !late {
 		return nil

@@ -23,6 +23,7 @@ import (
 func Collect(ctx context.Context, s *session.Session) Status {
 	began := s.RoundStart()
 	st := newStatus(s.Cluster, began)
+	ctx = timing.WithPatience(ctx, patience(s))
 	ctx, stop := context.WithDeadline(ctx, s.RoundDeadline(began, s.ScaleTimeout(timing.StatusBudget)))
 	defer stop()
 	logs := &logReader{session: s, ctx: ctx, hosts: map[string]*hostLogs{}}
@@ -75,6 +76,11 @@ func Collect(ctx context.Context, s *session.Session) Status {
 	st.Took = units.Seconds(time.Since(began).Round(time.Millisecond))
 	st.Evaluate()
 	return st
+}
+
+// patience is the user's timeout as a multiple of the default for that many hosts.
+func patience(s *session.Session) float64 {
+	return float64(s.ScaleTimeout(timing.StatusBudget)) / float64(timing.ForHosts(timing.StatusBudget, len(s.Cluster.Spec.Hosts)))
 }
 
 func (a apiState) addTo(ctx context.Context, s *session.Session, st *Status) {

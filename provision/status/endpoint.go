@@ -72,7 +72,7 @@ func endpointStatus(ctx context.Context, s *session.Session, p *masterProbes) En
 	}
 	if s.Operator != nil && !s.Cluster.BalancesLocally() { // only nodes have a local balancer
 		wg.Go(func() {
-			ctx, cancel := timing.WithTimeout(ctx, s.ScaleTimeout(operatorBudget), timing.ReadTrips)
+			ctx, cancel := timing.WithTimeout(ctx, timing.ForHosts(operatorBudget, len(s.Cluster.Spec.Hosts)), timing.ReadTrips)
 			defer cancel()
 			e.Operator = prober.probeFrom(ctx, "operator", s.Operator)
 		})

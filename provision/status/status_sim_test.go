@@ -11,6 +11,7 @@ import (
 
 	"github.com/ha-install/ha-install/inventory"
 	"github.com/ha-install/ha-install/provision/host"
+	"github.com/ha-install/ha-install/provision/phase"
 	"github.com/ha-install/ha-install/provision/quorum"
 	"github.com/ha-install/ha-install/provision/session"
 	"github.com/ha-install/ha-install/provision/status"
@@ -67,6 +68,54 @@ func TestASlowLoginIsNoFault(t *testing.T) {
 		}
 		if st.State != quorum.Pass {
 			t.Errorf("%s: %v", st.State, st.Problems)
+		}
+	})
+}
+
+// sluggish is a host that needs its delay for each file, or for each tunnel.
+type sluggish struct {
+	host.Host
+	files, tunnels time.Duration
+}
+
+func (s sluggish) ReadFile(ctx context.Context, path string) ([]byte, error) {
+	if !phase.Pause(ctx, s.files) {
+		return nil, ctx.Err()
+	}
+	return s.Host.ReadFile(ctx, path)
+}
+
+func (s sluggish) DialContext(ctx context.Context, network, address string) (net.Conn, error) {
+	if !phase.Pause(ctx, s.tunnels) {
+		return nil, ctx.Err()
+	}
+	return s.Host.DialContext(ctx, network, address)
+}
+
+// Each request has a limit of its own, and the user's timeout must raise them all.
+func TestALongerTimeoutWaitsForSlowHosts(t *testing.T) {
+	t.Parallel()
+	fakeclock.Run(t, func(t *testing.T) {
+		c := clusters.Prod()
+		w := scenario.NewWorld(t, c)
+		scenario.MustApply(t, w, c, scenario.BaseDirs(t)[0])
+		collect := func(slow sluggish, timeout time.Duration) status.Status {
+			ctx, cancel := context.WithCancel(w.Begin(context.Background(), nil))
+			defer cancel()
+			sess := session.ConnectWithin(ctx, c, "", func(ctx context.Context, c *inventory.Cluster, ih inventory.Host, dir string) (host.Host, error) {
+				h, err := w.Dial(ctx, c, ih, dir)
+				return sluggish{h, slow.files, slow.tunnels}, err
+			}, timeout)
+			defer sess.Close()
+			return status.Collect(ctx, sess)
+		}
+		for _, slow := range []sluggish{{files: 3 * time.Second}, {tunnels: 3 * time.Second}, {files: 7 * time.Second, tunnels: 7 * time.Second}} {
+			if st := collect(slow, 0); st.State == quorum.Pass || !slices.ContainsFunc(st.Causes, func(c status.Cause) bool { return c.Kind == "unchecked" }) {
+				t.Errorf("%+v, at the default timeout: %s, and no advice to raise it: %+v", slow, st.State, st.Causes)
+			}
+			if st := collect(slow, 3*time.Minute); st.State != quorum.Pass {
+				t.Errorf("%+v: %s: %v %v", slow, st.State, st.Problems, st.Quorum.Reasons)
+			}
 		}
 	})
 }

@@ -157,9 +157,25 @@ func (l *Link) OpenSince(began time.Time) time.Time {
 	return began
 }
 
+type patienceKey struct{}
+
+// WithPatience returns a context whose limits are that many times as long, for a user who has said that
+// the hosts are slow. It never shortens them.
+func WithPatience(ctx context.Context, factor float64) context.Context {
+	return context.WithValue(ctx, patienceKey{}, factor)
+}
+
+// Allow is Link.Allow with the context's link and patience.
+func Allow(ctx context.Context, d time.Duration, trips int) time.Duration {
+	if factor, _ := ctx.Value(patienceKey{}).(float64); factor > 1 {
+		d = time.Duration(float64(d) * factor)
+	}
+	return LinkOf(ctx).Allow(d, trips)
+}
+
 // WithTimeout is context.WithTimeout for work that crosses the context's link; see Allow.
 func WithTimeout(ctx context.Context, d time.Duration, trips int) (context.Context, context.CancelFunc) {
-	return context.WithTimeout(ctx, LinkOf(ctx).Allow(d, trips))
+	return context.WithTimeout(ctx, Allow(ctx, d, trips))
 }
 
 // Round trips in a row, each with room for jitter.
