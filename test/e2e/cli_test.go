@@ -231,7 +231,10 @@ func askStatus(t *testing.T, inventory string, flags ...string) (status, result)
 
 // faultless returns nil for a PASS that its details bear out: all masters vote and answer at the
 // endpoint, and all control plane components, kubelets and nodes are healthy.
-func (s status) faultless() error {
+func (s status) faultless() error { return s.faultlessAt("PASS") }
+
+// faultlessAt takes the best verdict that the cluster can get. With one master that is DEGRADED.
+func (s status) faultlessAt(best string) error {
 	var bad []string
 	masters := 0
 	for _, h := range s.Hosts {
@@ -257,14 +260,14 @@ func (s status) faultless() error {
 			}
 		}
 	}
-	if s.State != "PASS" || len(s.Problems) > 0 {
+	if s.State != best || len(s.Problems) > 0 {
 		bad = append(bad, s.State+": "+strings.Join(s.Problems, "; "))
 	}
 	if s.DNS != nil {
 		bad = append(bad, s.DNS.Problems()...)
 	}
 	n := s.Quorum.Numbers
-	if s.Quorum.State != "PASS" || n.Voters != masters || n.Healthy != masters || n.Learners+n.Unnamed > 0 {
+	if s.Quorum.State != best || n.Voters != masters || n.Healthy != masters || n.Learners+n.Unnamed > 0 {
 		bad = append(bad, "quorum: "+s.Quorum.State)
 	}
 	if len(s.Endpoint.Backends) != masters {

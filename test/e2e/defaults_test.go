@@ -56,12 +56,12 @@ func shippedDefaults(t *testing.T) {
 	}
 }
 
-// awaitEmulatedFaultless is awaitFaultless for a cluster with an emulated master.
+// awaitEmulatedFaultless is awaitFaultless for a cluster whose only master is emulated.
 func awaitEmulatedFaultless(t *testing.T, path string) {
 	for tries := 1; ; tries++ {
 		time.Sleep(emulatedStatusPause)
 		s, r := askStatus(t, path, "--timeout", emulatedStatusTimeout.String())
-		err := s.faultless()
+		err := s.faultlessAt("DEGRADED")
 		t.Logf("status %d took %s; faults: %v", tries, r.took.Round(time.Second), err)
 		if err == nil {
 			return
