@@ -45,10 +45,6 @@ func TestEveryBalancerIsPatientWithTheOnlyMaster(t *testing.T) {
 }
 
 func TestHAProxyWaitsForTheOnlyMastersHandshake(t *testing.T) {
-	haproxy := program(t, "haproxy")
-	if haproxy == "" {
-		t.SkipNow()
-	}
 	asked := make(chan struct{})
 	note := sync.OnceFunc(func() { close(asked) })
 	api := httptest.NewUnstartedServer(http.HandlerFunc(func(http.ResponseWriter, *http.Request) { note() }))
@@ -77,7 +73,7 @@ func TestHAProxyWaitsForTheOnlyMastersHandshake(t *testing.T) {
 		t.Fatal(err)
 	}
 	var said strings.Builder
-	balancer := exec.Command(haproxy, "-db", "-f", "config")
+	balancer := exec.Command("/usr/sbin/haproxy", "-db", "-f", "config")
 	balancer.Dir, balancer.Stdout, balancer.Stderr = dir, &said, &said
 	if err := balancer.Start(); err != nil {
 		t.Fatal(err)
