@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/ha-install/ha-install/inventory"
 	"github.com/ha-install/ha-install/provision/haproxy"
@@ -27,6 +28,7 @@ type Cause struct {
 	Note  string `json:"note,omitempty"`
 
 	vague bool // another cause may explain it
+	late  bool // a longer timeout may cure it
 }
 
 // WithInventory returns the status with the inventory's path in the commands of its causes.
@@ -80,6 +82,23 @@ func (c Cause) noting(note string) Cause {
 func (c Cause) uncertain() Cause {
 	c.vague = true
 	return c
+}
+
+// needingTime leaves the command to withLongerTimeout.
+func (c Cause) needingTime() Cause {
+	c.late, c.Note = true, "A slow link or a busy host needs more time."
+	return c
+}
+
+// withLongerTimeout advises more time than the limit that was too short.
+func withLongerTimeout(causes []Cause, limit time.Duration) []Cause {
+	longer := max(30*time.Second, 2*limit).Round(time.Second)
+	for i := range causes {
+		if causes[i].late {
+			causes[i].Command = fmt.Sprintf("ha-install status --timeout %s INVENTORY", longer)
+		}
+	}
+	return causes
 }
 
 // causes explains the problems, the likeliest first. Whatever stands earlier can bring about
@@ -369,6 +388,5 @@ func (c *evaluation) uncheckedCauses() []Cause {
 	if !late {
 		return nil
 	}
-	return []Cause{Cause{Kind: "unchecked", Text: "some checks got no answer in time"}.
-		shownBy("ha-install status --timeout 30s INVENTORY", "A slow link or a busy host needs more time.")}
+	return []Cause{Cause{Kind: "unchecked", Text: "some checks got no answer in time"}.needingTime()}
 }

@@ -23,8 +23,9 @@ import (
 func Collect(ctx context.Context, s *session.Session) Status {
 	began := s.RoundStart()
 	st := newStatus(s.Cluster, began)
+	st.limit = s.ScaleTimeout(timing.StatusBudget)
 	ctx = timing.WithPatience(ctx, patience(s))
-	ctx, stop := context.WithDeadline(ctx, s.RoundDeadline(began, s.ScaleTimeout(timing.StatusBudget)))
+	ctx, stop := context.WithDeadline(ctx, s.RoundDeadline(began, st.limit))
 	defer stop()
 	logs := &logReader{session: s, ctx: ctx, hosts: map[string]*hostLogs{}}
 	looking, enough := context.WithDeadline(ctx, s.RoundDeadline(began, s.ScaleTimeout(timing.StatusEtcdBudget)))

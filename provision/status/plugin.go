@@ -50,7 +50,7 @@ func checkPlugin(ctx context.Context, c *inventory.Cluster, client *kube.Client)
 	case apierrors.IsNotFound(failed):
 		return new(cause("the DaemonSet of " + t.Name + " is missing").fixedBy(applyCommand))
 	case ctx.Err() != nil, err != nil, unread != nil:
-		return new(cause(t.Name+" was not checked: "+statusText(failed)).shownBy("ha-install status --timeout 30s INVENTORY", "A slow link or a busy host needs more time."))
+		return new(cause(t.Name + " was not checked: " + statusText(failed)).needingTime())
 	}
 	logs := fmt.Sprintf("kubectl -n %s logs daemonset/%s --all-pods --all-containers --tail 10", t.Agent.Namespace, t.Agent.Name)
 	return new(cause(diagnose.Printable(unready.Error())).shownBy(logs, "No new pod starts there. If you have changed its values, set them back and run "+applyCommand+"."))
@@ -74,7 +74,7 @@ func checkFlannel(ctx context.Context, c *inventory.Cluster, client *kube.Client
 	cause := func(text string) Cause { return Cause{Kind: "pod-network", Component: agent.Name, Text: text} }
 	pods, err := client.CoreV1().Pods(agent.Namespace).List(ctx, metav1.ListOptions{})
 	if err != nil {
-		return new(cause("flannel was not checked: "+statusText(err)).shownBy("ha-install status --timeout 30s INVENTORY", "A slow link or a busy host needs more time."))
+		return new(cause("flannel was not checked: " + statusText(err)).needingTime())
 	}
 	for _, p := range pods.Items {
 		if v := podstate.Of(&p); v.Obstacle != podstate.None && p.DeletionTimestamp == nil {

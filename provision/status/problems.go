@@ -79,7 +79,7 @@ func (st *Status) Evaluate() {
 	if len(st.unlisted) > 0 {
 		c.warn("the cluster has Nodes that the inventory lacks, and they were not checked: %s", st.unlisted)
 	}
-	st.Causes = c.causes()
+	st.Causes = withLongerTimeout(c.causes(), st.limit)
 	st.Problems, st.Warnings, st.Thresholds = c.problems, c.warnings, c.crossed
 	st.Operations = c.operations()
 	if st.State = st.Quorum.State; st.State == quorum.Pass && len(st.Problems) > 0 {

@@ -69,6 +69,7 @@ type Status struct {
 	backupInterval time.Duration // the inventory's backup interval; 0 for none
 	backupCron     string
 	lifetime       time.Duration // of the masters' certificates
+	limit          time.Duration // of this round
 	adopted        bool
 	unlisted       unlisted.Nodes
 	edits          []handedit.Finding // of ConfigMaps

@@ -117,6 +117,12 @@ func TestALongerTimeoutWaitsForSlowHosts(t *testing.T) {
 				t.Errorf("%+v: %s: %v %v", slow, st.State, st.Problems, st.Quorum.Reasons)
 			}
 		}
+		for timeout, advice := range map[time.Duration]string{0: "30s", 30 * time.Second: "1m0s", 2 * time.Minute: "4m0s"} {
+			st, want := collect(sluggish{files: time.Hour}, timeout), "ha-install status --timeout "+advice+" INVENTORY"
+			if !slices.ContainsFunc(st.Causes, func(c status.Cause) bool { return c.Command == want }) {
+				t.Errorf("after a timeout of %s, no cause advises %q: %+v", timeout, want, st.Causes)
+			}
+		}
 	})
 }
 
