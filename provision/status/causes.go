@@ -28,7 +28,6 @@ type Cause struct {
 	Note  string `json:"note,omitempty"`
 
 	vague bool // another cause may explain it
-	late  bool // a longer timeout may cure it
 }
 
 // WithInventory returns the status with the inventory's path in the commands of its causes.
@@ -53,6 +52,7 @@ func (st Status) WithInventory(path string) Status {
 const (
 	applyCommand     = "ha-install apply INVENTORY"
 	statusCommand    = "ha-install status INVENTORY"
+	patientCommand   = "ha-install status --timeout 30s INVENTORY"
 	preflightCommand = "ha-install preflight INVENTORY"
 )
 
@@ -84,18 +84,16 @@ func (c Cause) uncertain() Cause {
 	return c
 }
 
-// needingTime leaves the command to withLongerTimeout.
 func (c Cause) needingTime() Cause {
-	c.late, c.Note = true, "A slow link or a busy host needs more time."
-	return c
+	return c.shownBy(patientCommand, "A slow link or a busy host needs more time.")
 }
 
 // withLongerTimeout advises more time than the limit that was too short.
 func withLongerTimeout(causes []Cause, limit time.Duration) []Cause {
 	longer := max(30*time.Second, 2*limit).Round(time.Second)
 	for i := range causes {
-		if causes[i].late {
-			causes[i].Command = fmt.Sprintf("ha-install status --timeout %s INVENTORY", longer)
+		if causes[i].Command == patientCommand {
+			causes[i].Command = strings.Replace(patientCommand, "30s", longer.String(), 1)
 		}
 	}
 	return causes
