@@ -6,6 +6,7 @@ import (
 	"net/http/httptest"
 	"reflect"
 	"slices"
+	"strings"
 
 	admissionv1 "k8s.io/api/admissionregistration/v1"
 	corev1 "k8s.io/api/core/v1"
@@ -21,17 +22,26 @@ func dryRun(r *http.Request) bool { return r.URL.Query().Get("dryRun") != "" }
 func (s *Server) AdmitsPod(namespace string) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return s.admit(httptest.NewRecorder(), admissionv1.Create, "pods", namespace)
+	return s.admitFrom(false, httptest.NewRecorder(), admissionv1.Create, "pods", namespace)
 }
 
 // admit answers a request that admission refuses. It knows validating webhooks that fail closed
 // and have no Service, and quotas on the number of pods.
 func (s *Server) admit(w http.ResponseWriter, op admissionv1.OperationType, resource, namespace string) bool {
+	return s.admitFrom(true, w, op, resource, namespace)
+}
+
+// admitFrom evaluates no match condition, but knows that ours spare administrators.
+func (s *Server) admitFrom(administrator bool, w http.ResponseWriter, op admissionv1.OperationType, resource, namespace string) bool {
+	spares := func(c admissionv1.MatchCondition) bool {
+		return administrator && strings.HasPrefix(c.Name, "ha-install.io/") && strings.Contains(c.Expression, `"kubeadm:cluster-admins"`)
+	}
 	for k, o := range s.objects {
 		switch {
 		case k.resource == "validatingwebhookconfigurations":
 			var c admissionv1.ValidatingWebhookConfiguration
 			typed(o, &c)
+			c.Webhooks = slices.DeleteFunc(c.Webhooks, func(h admissionv1.ValidatingWebhook) bool { return slices.ContainsFunc(h.MatchConditions, spares) })
 			if why := s.deadWebhook(c.Webhooks, op, resource); why != "" {
 				status(w, http.StatusInternalServerError, "InternalError", "Internal error occurred: "+why)
 				return false

@@ -1,5 +1,5 @@
 // Package admission finds the extensions of the API server that do not answer: admission
-// webhooks and aggregated APIs.
+// webhooks and aggregated APIs. It also lets a repair bypass such a webhook.
 package admission
 
 import (
@@ -113,19 +113,9 @@ func Webhooks(ctx context.Context, client *kube.Client) ([]Webhook, error) {
 
 // failingClosed lists the webhooks that fail closed, intercept something, and have a Service.
 func failingClosed(ctx context.Context, client *kube.Client) ([]Webhook, error) {
-	var mutating *admissionv1.MutatingWebhookConfigurationList
-	var validating *admissionv1.ValidatingWebhookConfigurationList
-	var group errgroup.Group
-	group.Go(func() (err error) {
-		mutating, err = client.AdmissionregistrationV1().MutatingWebhookConfigurations().List(ctx, metav1.ListOptions{})
-		return err
-	})
-	group.Go(func() (err error) {
-		validating, err = client.AdmissionregistrationV1().ValidatingWebhookConfigurations().List(ctx, metav1.ListOptions{})
-		return err
-	})
-	if err := group.Wait(); err != nil {
-		return nil, fmt.Errorf("listing admission webhooks: %w", err)
+	mutating, validating, err := listBoth(ctx, client)
+	if err != nil {
+		return nil, err
 	}
 	var hooks []Webhook
 	add := func(w Webhook, policy *admissionv1.FailurePolicyType, service *admissionv1.ServiceReference) {

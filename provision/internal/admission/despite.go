@@ -1,0 +1,134 @@
+package admission
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"regexp"
+	"slices"
+	"time"
+
+	corev1 "k8s.io/api/core/v1"
+	apierrors "k8s.io/apimachinery/pkg/api/errors"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+
+	"github.com/ha-install/ha-install/provision/kube"
+	"github.com/ha-install/ha-install/provision/phase"
+	"github.com/ha-install/ha-install/templates/timing"
+)
+
+const (
+	// triesPerWebhook covers the moment until every API server has seen a bypass.
+	triesPerWebhook = 20
+	bypassPoll      = 250 * time.Millisecond
+	// taintsTimeout is how long a bypass stays for the node controller, which may have yet to be elected.
+	taintsTimeout = 30 * time.Second
+	// endTimeout bounds the end of a bypass, which an interrupt must not prevent.
+	endTimeout = 10 * time.Second
+)
+
+// DespiteDeadWebhooks runs write. If the API server rejects it because it cannot call a webhook, that
+// webhook is bypassed, and write runs again; so write must be safe to repeat. A webhook that answers
+// and denies is obeyed. Afterwards the webhooks are as they were, also if a killed run has left a bypass.
+// A step that may find its writes done must therefore also ask BypassLeft.
+func DespiteDeadWebhooks(ctx context.Context, client *kube.Client, write func(context.Context) error) error {
+	err := writeBypassing(ctx, client, write)
+	return errors.Join(err, EndBypass(ctx, client))
+}
+
+// BypassLeft reports whether a killed run has left a bypass of DespiteDeadWebhooks.
+func BypassLeft(ctx context.Context, client *kube.Client) (bool, error) {
+	return anyHook(ctx, client, func(h hook) bool { return h.has(forRepair) })
+}
+
+// EndBypass ends a bypass of DespiteDeadWebhooks, if there is one. It first gives the node controller
+// time to remove its taints, because the webhook would reject that too.
+func EndBypass(ctx context.Context, client *kube.Client) error {
+	if left, err := BypassLeft(ctx, client); err == nil && !left {
+		return nil
+	}
+	waiting, stop := context.WithTimeout(ctx, taintsTimeout)
+	defer stop()
+	if err := phase.Wait(waiting, taintsFollow(client)); err != nil && ctx.Err() == nil {
+		phase.Tell(ctx, "ended the bypass of the webhooks while "+err.Error())
+	}
+	ending, cancel := timing.WithTimeout(context.WithoutCancel(ctx), endTimeout, timing.StepTrips)
+	defer cancel()
+	return removeConditions(ending, client, forRepair)
+}
+
+func writeBypassing(ctx context.Context, client *kube.Client, write func(context.Context) error) error {
+	tries := map[string]int{}
+	for {
+		err := write(ctx)
+		if err == nil || ctx.Err() != nil {
+			return err
+		}
+		dead := deadBehind(ctx, client, err)
+		if len(dead) == 0 {
+			return err
+		}
+		for _, name := range dead {
+			tries[name]++
+			switch tries[name] {
+			case 1:
+				phase.Tell(ctx, "the webhook "+name+" does not answer, and would block the repair; it is bypassed for this step")
+			case triesPerWebhook:
+				return err
+			}
+		}
+		own := []string{metav1.NamespaceSystem, kube.NodeLeases}
+		if failed := addCondition(ctx, client, forRepair, own, func(h hook) bool { return slices.Contains(dead, h.name) }); failed != nil {
+			return errors.Join(err, fmt.Errorf("bypassing the webhook: %w", failed))
+		}
+		if !phase.Pause(ctx, bypassPoll) {
+			return err
+		}
+	}
+}
+
+// failedCall matches the API server's ErrCallingWebhook. A tool such as kubectl may escape its quotes.
+var failedCall = regexp.MustCompile(`failed calling webhook \\?"([^"\\]+)`)
+
+// deadBehind names the webhooks that may have caused a write's error. One that hangs is not named in
+// the error, because the request times out first.
+func deadBehind(ctx context.Context, client *kube.Client, err error) (names []string) {
+	for _, match := range failedCall.FindAllStringSubmatch(err.Error(), -1) {
+		names = append(names, match[1])
+	}
+	if apierrors.IsTimeout(err) || errors.Is(err, context.DeadlineExceeded) {
+		dead, _ := DeadWebhooks(ctx, client) // if they cannot be listed, the write's own error stands
+		for _, w := range dead {
+			names = append(names, w.Name)
+		}
+	}
+	return slices.Compact(slices.Sorted(slices.Values(names)))
+}
+
+// taintsFollow passes once no Node has a taint of the node controller whose reason is gone.
+func taintsFollow(client *kube.Client) phase.Check {
+	return phase.Check{Name: "the node controller to remove its taints", Every: bypassPoll, Run: func(ctx context.Context) error {
+		nodes, err := client.CoreV1().Nodes().List(ctx, metav1.ListOptions{})
+		if err != nil {
+			return err
+		}
+		for _, n := range nodes.Items {
+			if i := slices.IndexFunc(n.Spec.Taints, func(t corev1.Taint) bool { return outdated(n, t) }); i >= 0 {
+				return fmt.Errorf("%s has %s", n.Name, n.Spec.Taints[i].Key)
+			}
+		}
+		return nil
+	}}
+}
+
+func outdated(n corev1.Node, t corev1.Taint) bool {
+	switch t.Key {
+	case corev1.TaintNodeUnschedulable:
+		return !n.Spec.Unschedulable
+	case corev1.TaintNodeNotReady, corev1.TaintNodeUnreachable:
+		return slices.ContainsFunc(n.Status.Conditions, func(c corev1.NodeCondition) bool {
+			return c.Type == corev1.NodeReady && c.Status == corev1.ConditionTrue
+		})
+	}
+	return false
+}
