@@ -86,15 +86,25 @@ func (w *crashWatch) look(ctx context.Context) error {
 	return err
 }
 
-// over also looks while the check runs, because the quorum check does its own waiting.
 func (w *crashWatch) over(c phase.Check) phase.Check {
+	c = endedBy(w.look, c)
+	run := c.Run
+	c.Run = func(ctx context.Context) error {
+		if w.began.IsZero() && !phase.Ahead(ctx) {
+			w.began = time.Now()
+		}
+		return run(ctx)
+	}
+	return c
+}
+
+// endedBy returns the check, which fails for good once look returns an error. It also looks while the
+// check runs, because the quorum check does its own waiting.
+func endedBy(look func(context.Context) error, c phase.Check) phase.Check {
 	run := c.Run
 	c.Run = func(ctx context.Context) error {
 		if phase.Ahead(ctx) { // nothing waits yet
 			return run(ctx)
-		}
-		if w.began.IsZero() {
-			w.began = time.Now()
 		}
 		running, cancel := context.WithCancel(ctx)
 		defer cancel()
@@ -102,7 +112,7 @@ func (w *crashWatch) over(c phase.Check) phase.Check {
 		var looking sync.WaitGroup
 		looking.Go(func() {
 			for crash == nil && phase.Pause(running, crashPoll) {
-				crash = w.look(running)
+				crash = look(running)
 			}
 			cancel()
 		})
@@ -110,7 +120,7 @@ func (w *crashWatch) over(c phase.Check) phase.Check {
 		cancel()
 		looking.Wait()
 		if err != nil && crash == nil && ctx.Err() == nil {
-			crash = w.look(ctx)
+			crash = look(ctx)
 		}
 		if err != nil && crash != nil {
 			return phase.Final(crash)

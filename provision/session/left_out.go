@@ -52,6 +52,9 @@ func dropouts(leftOut map[string]error) map[string]error {
 
 // LeaveOut implements phase.Dropouts. A worker that another operation holds is never left out.
 func (s *Session) LeaveOut(failed map[string]error) bool {
+	if s.repair != nil {
+		return s.repair.leaveOut(failed)
+	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	all := map[string]error{}

@@ -40,6 +40,7 @@ type Session struct {
 	// endpointChange is the masters' record, as a workflow found it.
 	endpointChange *state.EndpointChange
 	admission      *admission
+	repair         *repair // nil unless the workflow has CanSpare
 	// absent is what the hosts that are out of service said before they were left out.
 	absent map[string]gatekeeper.Host
 

@@ -14,6 +14,12 @@ var errLost = errors.New("not contacted: declared lost")
 // lock if s already holds it. It ends with the workflow; do not close it. It recognises the
 // etcd members of the lost hosts but never contacts them.
 func (s *Session) Only(keep func(inventory.Host) bool, lost ...inventory.Host) *Session {
+	subset := s.only(keep, lost...)
+	s.repair.include(subset)
+	return subset
+}
+
+func (s *Session) only(keep func(inventory.Host) bool, lost ...inventory.Host) *Session {
 	c := *s.Cluster
 	c.Spec.Hosts = slices.DeleteFunc(slices.Clone(c.Spec.Hosts), func(ih inventory.Host) bool { return !keep(ih) })
 	subset := newSession(&c, s.BaseDir)

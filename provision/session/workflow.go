@@ -26,6 +26,10 @@ type Workflow struct {
 	// Includes selects the hosts that the verb works on even while they are out of service. It goes on
 	// without the others.
 	Includes func(inventory.Host) bool
+	// CanSpare makes the verb a repair, and selects the hosts that it can finish without. Such a host is left
+	// out when it fails in a parallel stage or in EachOrLeaveOut, unless that leaves no majority of the
+	// masters. The run goes on to its end, and then names the host in its error.
+	CanSpare func(inventory.Host) bool
 	// Open checks what needs no lock, such as which hosts answer, and returns the job.
 	// It releases what it opens through the session's Defer.
 	Open func(context.Context, *Session) (Job, error)
@@ -106,7 +110,7 @@ func (w Workflow) Run(ctx context.Context, s *Session, approved *Plan, run *phas
 		} else if err != nil {
 			run.Notify("warning: not all masters have recorded this inventory; the next apply tries again: " + err.Error())
 		}
-		return leftOutError(dropouts(s.LeftOut()))
+		return w.outcome(s)
 	})
 }
 
@@ -118,6 +122,7 @@ func (w Workflow) Plan(ctx context.Context, s *Session, tell func(string)) (Plan
 
 // open says first if the inventory was superseded, since that may explain whatever follows.
 func (w Workflow) open(ctx context.Context, s *Session, tell func(string)) (job Job, err error) {
+	s.beginRepair(w.CanSpare)
 	var last *applied.Record
 	var reading sync.WaitGroup
 	given := s.Only(func(inventory.Host) bool { return true })
@@ -154,7 +159,7 @@ func (w Workflow) checkApproved(ctx context.Context, s *Session, approved *Plan)
 
 func (w Workflow) planWith(ctx context.Context, s *Session, planner phase.Planner) (Plan, error) {
 	ctx = phase.WithReadings(ctx)
-	view := s.Only(func(inventory.Host) bool { return true })
+	view := s.only(func(inventory.Host) bool { return true }) // what a plan leaves out, the run does not
 	defer view.cleanUp()
 	view.lock = nil // a plan counts no changes and reuses no proof of quorum
 	view.admission = &admission{}

@@ -40,6 +40,9 @@ const (
 // held by the run before, and a refused certificate may be that of a peer that restarts next.
 var permanent = []Kind{BadConfig, BadCertificateFile, DamagedData, LogOutOfRange, MissingProgram, Swap}
 
+// Permanent reports whether the next run of the component will end in the same way.
+func (k Kind) Permanent() bool { return slices.Contains(permanent, k) }
+
 // Watch tells a wait for components of one host when it has become hopeless. It is not safe for
 // concurrent use.
 type Watch struct {
@@ -92,7 +95,7 @@ func (w *Watch) hopeless(f Finding, window time.Duration) bool {
 		if !seen || began.Before(first) {
 			first, w.firstFailure[f.Component] = began, began
 		}
-		if f.Crashing && !f.Running && f.Kind == run.kind && (slices.Contains(permanent, run.kind) || began.Sub(first) >= patience) {
+		if f.Crashing && !f.Running && f.Kind == run.kind && (run.kind.Permanent() || began.Sub(first) >= patience) {
 			return true
 		}
 	}
