@@ -1,0 +1,45 @@
+package gatekeeper
+
+import (
+	"slices"
+
+	corev1 "k8s.io/api/core/v1"
+
+	"github.com/ha-install/ha-install/inventory"
+	"github.com/ha-install/ha-install/provision/kube"
+)
+
+// The marks of the cordons that last beyond a run, in kube.CordonedBy.
+const (
+	ShutdownCordon    = "shutdown"
+	MaintenanceCordon = "maintenance"
+)
+
+// turnCordons has the marks of the cordons that last for one Node's turn, with the states in which a later run
+// resumes that turn. Each run of apply or remove decides anew.
+var turnCordons = map[string][]State{
+	"upgrade":         {Upgrade},
+	"reboot":          {Reboot},
+	"migrate network": {AddIPv6, MoveToCilium},
+	"apply":           nil,
+	"remove":          nil,
+}
+
+// StaleCordon reports whether a Node has a cordon of ours whose operation is over. A restore brings those back
+// from a backup, and a reinstall ends a maintenance. The answer holds only while no other run has the lock.
+func (f Found) StaleCordon(c *inventory.Cluster, n corev1.Node) bool {
+	if !n.Spec.Unschedulable {
+		return false
+	}
+	_, listed := c.HostByName(n.Name)
+	switch by := n.Annotations[kube.CordonedBy]; by {
+	case ShutdownCordon:
+		return !f.Has(Shutdown)
+	case MaintenanceCordon:
+		_, out := f.AbsenceOf(n.Name)
+		return listed && !out
+	default:
+		states, ours := turnCordons[by]
+		return listed && ours && !slices.ContainsFunc(states, f.Has)
+	}
+}
