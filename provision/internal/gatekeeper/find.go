@@ -38,6 +38,8 @@ type Found struct {
 	// Maintenance is the most recent record, and Absences are those of its entries that hold for this inventory.
 	Maintenance Maintenance
 	Absences    []Absence
+	// LastShutdown is the most recent one, whether it was started or not.
+	LastShutdown ShutdownRecord
 }
 
 // Has reports whether the cluster is in a state.

@@ -113,20 +113,6 @@ func (f *finder) rebuiltWithout(ih inventory.Host, since time.Time) bool {
 	})) > 0
 }
 
-func (f *finder) shutdown() {
-	for _, m := range f.masters {
-		if content, there := m.is.files[ShutdownFile]; there {
-			var run applied.Run
-			_ = json.Unmarshal(content, &run) // it only names the operator
-			f.Records[ShutdownFile] = content
-			f.add(Shutdown, StartCommand, failure.ConflictError{
-				What: fmt.Sprintf("the cluster was shut down %s, and has not been started", run), Why: "its Nodes take no pods", Run: StartCommand,
-			})
-			return
-		}
-	}
-}
-
 func (f *finder) addresses() {
 	if len(f.where(func(h Host) bool { return h.files[AddressChangeFile] != nil })) > 0 {
 		f.add(AddressChange, AddressesCommand, failure.ConflictError{

@@ -48,7 +48,7 @@ var (
 	balancerFiles = []string{templates.KeepalivedPath, templates.HAProxyConfigPath}
 	masterFiles   = append([]string{
 		layout.MarkerFile, layout.RestoreFile, layout.EndpointChangeFile, layout.RotationFile, RebootFile, applied.File,
-		MaintenanceFile, ShutdownFile, AddressChangeFile,
+		MaintenanceFile, ShutdownFile, StartedFile, AddressChangeFile,
 		kubehost.AdminConf, layout.APIServerManifest, controllerManagerManifest, templates.EncryptionConfigPath, keyring.PublicPath,
 	}, balancerFiles...)
 	flannelFile, ciliumFile = netplugin.Flannel{}.Traits().ConfigFile, netplugin.Cilium{}.Traits().ConfigFile
