@@ -6,7 +6,6 @@ import (
 	"net/http/httptest"
 	"reflect"
 	"slices"
-	"strings"
 
 	admissionv1 "k8s.io/api/admissionregistration/v1"
 	corev1 "k8s.io/api/core/v1"
@@ -22,27 +21,19 @@ func dryRun(r *http.Request) bool { return r.URL.Query().Get("dryRun") != "" }
 func (s *Server) AdmitsPod(namespace string) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return s.admitFrom(false, httptest.NewRecorder(), admissionv1.Create, "pods", namespace)
+	return s.admit(httptest.NewRecorder(), request{key: key{resource: "pods", namespace: namespace}, op: admissionv1.Create})
 }
 
 // admit answers a request that admission refuses. It knows validating webhooks that fail closed
-// and have no Service, and quotas on the number of pods.
-func (s *Server) admit(w http.ResponseWriter, op admissionv1.OperationType, resource, namespace string) bool {
-	return s.admitFrom(true, w, op, resource, namespace)
-}
-
-// admitFrom evaluates no match condition, but knows that ours spare administrators.
-func (s *Server) admitFrom(administrator bool, w http.ResponseWriter, op admissionv1.OperationType, resource, namespace string) bool {
-	spares := func(c admissionv1.MatchCondition) bool {
-		return administrator && strings.HasPrefix(c.Name, "ha-install.io/") && strings.Contains(c.Expression, `"kubeadm:cluster-admins"`)
-	}
+// and have no Service or no endpoint, and quotas on the number of pods.
+func (s *Server) admit(w http.ResponseWriter, r request) bool {
+	op, resource, namespace := r.op, r.resource, r.namespace
 	for k, o := range s.objects {
 		switch {
 		case k.resource == "validatingwebhookconfigurations":
 			var c admissionv1.ValidatingWebhookConfiguration
 			typed(o, &c)
-			c.Webhooks = slices.DeleteFunc(c.Webhooks, func(h admissionv1.ValidatingWebhook) bool { return slices.ContainsFunc(h.MatchConditions, spares) })
-			if why := s.deadWebhook(c.Webhooks, op, resource); why != "" {
+			if why := s.deadWebhook(c.Webhooks, r); why != "" {
 				status(w, http.StatusInternalServerError, "InternalError", "Internal error occurred: "+why)
 				return false
 			}
@@ -60,18 +51,30 @@ func (s *Server) admitFrom(administrator bool, w http.ResponseWriter, op admissi
 	return true
 }
 
-func (s *Server) deadWebhook(hooks []admissionv1.ValidatingWebhook, op admissionv1.OperationType, resource string) string {
+func (s *Server) deadWebhook(hooks []admissionv1.ValidatingWebhook, r request) string {
 	for _, h := range hooks {
 		service := h.ClientConfig.Service
-		if service == nil || h.FailurePolicy != nil && *h.FailurePolicy == admissionv1.Ignore || s.objects[key{"services", service.Namespace, service.Name}] != nil {
+		if service == nil || h.FailurePolicy != nil && *h.FailurePolicy == admissionv1.Ignore || !slices.ContainsFunc(h.Rules, r.fallsUnder) {
 			continue
 		}
-		if slices.ContainsFunc(h.Rules, func(r admissionv1.RuleWithOperations) bool {
-			return slices.Contains(r.Resources, resource) && (slices.Contains(r.Operations, op) || slices.Contains(r.Operations, admissionv1.OperationAll))
-		}) {
-			return fmt.Sprintf(`failed calling webhook %q: failed to call webhook: Post "https://%s.%s.svc:443/?timeout=10s": service %q not found`,
-				h.Name, service.Name, service.Namespace, service.Name)
+		if why := s.whyDead(service); why != "" && !slices.ContainsFunc(h.MatchConditions, r.spares) {
+			return fmt.Sprintf(`failed calling webhook %q: failed to call webhook: Post "https://%s.%s.svc:443/?timeout=10s": %s`, h.Name, service.Name, service.Namespace, why)
 		}
+	}
+	return ""
+}
+
+func (r request) fallsUnder(rule admissionv1.RuleWithOperations) bool {
+	return slices.Contains(rule.Resources, r.resource) && (slices.Contains(rule.Operations, r.op) || slices.Contains(rule.Operations, admissionv1.OperationAll))
+}
+
+// whyDead knows only the EndpointSlice that has the name of the Service. Without one, the Service answers.
+func (s *Server) whyDead(service *admissionv1.ServiceReference) string {
+	if s.objects[key{"services", service.Namespace, service.Name}] == nil {
+		return fmt.Sprintf("service %q not found", service.Name)
+	}
+	if slice := s.objects[key{"endpointslices", service.Namespace, service.Name}]; slice != nil && slice["endpoints"] == nil {
+		return fmt.Sprintf("no endpoints available for service %q", service.Name)
 	}
 	return ""
 }
@@ -112,7 +115,7 @@ func (s *Server) write(w http.ResponseWriter, r *http.Request, at key, o Object)
 	if r.Method == http.MethodPost {
 		op, code = admissionv1.Create, http.StatusCreated
 	}
-	if !s.admit(w, op, at.resource, at.namespace) {
+	if !s.admit(w, request{key: at, op: op, user: userOf(r), object: o, old: s.objects[at]}) {
 		return false
 	}
 	if !dryRun(r) {

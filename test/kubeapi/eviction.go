@@ -28,7 +28,7 @@ func (s *Server) evict(w http.ResponseWriter, r *http.Request, at key) bool {
 		status(w, http.StatusNotFound, "NotFound", fmt.Sprintf("pods %q not found", at.name))
 		return false
 	}
-	if !s.admit(w, admissionv1.Create, "pods/eviction", at.namespace) {
+	if !s.admit(w, request{key: key{"pods/eviction", at.namespace, at.name}, op: admissionv1.Create, user: userOf(r)}) {
 		return false
 	}
 	typed(s.objects[at], &pod)

@@ -38,6 +38,7 @@ func (w *World) accuse(format string, v ...any) {
 
 // inspect checks the invariants that must hold after every change.
 func (w *World) inspect(act string) {
+	w.reconcile()
 	learners := 0
 	for _, m := range w.etcd.members {
 		if m.learner {
@@ -104,6 +105,7 @@ func (w *World) inspectVIP(act string) {
 
 // acceptLosses accepts a loss of quorum or of the VIP that a fault caused.
 func (w *World) acceptLosses() {
+	w.reconcile()
 	w.audits.quorum = w.quorate() && !w.unused()
 	w.audits.held = slices.ContainsFunc(w.sorted(), (*Host).keepalived)
 	if w.served != nil {

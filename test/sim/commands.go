@@ -278,7 +278,7 @@ func (h *Host) query(argv []string) ([]byte, error) {
 	case strings.HasPrefix(line, "systemctl show --property ActiveState,UnitFileState "):
 		b.WriteString(h.unitStates(argv[4:]))
 	case line == "systemctl show --property NRestarts --value kubelet.service":
-		fmt.Fprintln(&b, h.KubeletDies)
+		fmt.Fprintln(&b, h.restarts())
 	case strings.HasPrefix(line, "systemctl show --property LoadState --value "):
 		state := "loaded"
 		if _, ok := h.exists(argv[len(argv)-1]); !ok {

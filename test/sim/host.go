@@ -166,6 +166,10 @@ type Host struct {
 	unheard       bool      // its etcd stopped without moving leadership
 	isolated      time.Time // when its etcd was partitioned
 	isolatedUntil time.Time
+
+	damaged bool      // by Damage
+	missed  []string  // the writes of Write that its data lacks
+	stopped *contents // what its data holds instead; nil if it lacks none
 }
 
 // Unit is a systemd service.
@@ -174,6 +178,7 @@ type Unit struct {
 	Enabled   bool
 	Runs      string   // the configuration that it read when it was started or reloaded
 	Flags     string   // the kubelet's, as it read them when it was started
+	retries   bool     // it exits at once, and systemd starts it again
 	peers     []string // keepalived's, by that configuration
 	router    string   // its router ID
 	addresses []string // keepalived's VIPs, or what HAProxy binds

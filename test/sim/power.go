@@ -83,7 +83,7 @@ func (h *Host) endPower() {
 	h.failing, h.podsRead, h.Bridge = nil, "", ""
 	h.unheard = true
 	for _, u := range h.Units {
-		u.Active, u.Runs = false, ""
+		u.Active, u.Runs, u.retries = false, "", false
 	}
 	for _, p := range h.under("/run") {
 		delete(h.Files, p)

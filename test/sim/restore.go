@@ -100,6 +100,9 @@ func (h *Host) Unpack(snapshot, token, name, cluster, bump string) []func() erro
 			}
 			h.Put(dir+".part/member/id", 0o600, fmt.Sprint(idOf(token, name)))
 			h.Put(dir+".part/member"+initialInMark, 0o600, cluster+" "+bump)
+			if label := snapshotLabel.Find(h.Files[snapshot].Content); label != nil {
+				h.Put(dir+".part/member"+labelMark, 0o600, string(label))
+			}
 			h.w.etcd.unpacked++
 			h.Put(dir+".part/member"+madeMark, 0o600, fmt.Sprint(h.w.etcd.unpacked))
 			return nil
@@ -253,7 +256,11 @@ func (h *Host) adopt() {
 		return
 	}
 	defer h.vote()
+	label := string(h.Files[memberDir+labelMark].Content)
 	if token == h.w.etcd.token {
+		if label != h.w.etcd.snapshot {
+			h.w.accuse("%s starts from another snapshot than the other members", h.name)
+		}
 		return
 	}
 	for _, other := range h.w.sorted() {
@@ -270,6 +277,7 @@ func (h *Host) adopt() {
 	e.space = h.w.etcd.space.restored(e.members)
 	e.before = &formerCluster{h.w.etcd.clone(), h.w.API.Clone()}
 	h.w.etcd = e
+	h.w.load(label)
 	if h.w.Stored != nil {
 		h.w.API = h.w.Stored.Clone()
 		control(h.w.API)

@@ -71,35 +71,6 @@ func (w *World) Faults(masters []string) (all []string) {
 	return all
 }
 
-// Write acknowledges a client's write if etcd has quorum. The members that do not vote miss it.
-func (w *World) Write() {
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	if !w.quorate() {
-		return
-	}
-	w.leader() // elections are lazy, and the kubelets report after them
-	w.etcd.revision++
-	voting, _ := w.connectedVoters()
-	for _, h := range w.hosts {
-		if h.Lags++; slices.Contains(voting, h.listed()) {
-			h.Lags = 0
-		}
-	}
-}
-
-// CatchUp gives the members that vote the writes that they have missed.
-func (w *World) CatchUp() {
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	voting, _ := w.connectedVoters()
-	for _, h := range w.hosts {
-		if slices.Contains(voting, h.listed()) && w.quorate() {
-			h.Lags = 0
-		}
-	}
-}
-
 // MostRecent returns the hosts with power whose data lacks the fewest writes.
 func (w *World) MostRecent() (names []string) {
 	w.mu.Lock()

@@ -97,6 +97,9 @@ type World struct {
 	asleep  []*lock
 	ended   bool
 	going   sync.WaitGroup // background work of the hosts
+
+	written   int                  // the calls of Write that were acknowledged
+	snapshots map[string]*contents // by their labels; see KeepSnapshots
 }
 
 // Script stands in for a shell script that the product sends, under its exact

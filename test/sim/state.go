@@ -175,6 +175,7 @@ func (h *Host) take(from *Host) {
 	h.apiRuns, h.kubeletRuns, h.podsRead, h.DoesNotStart = from.apiRuns, from.kubeletRuns, from.podsRead, from.DoesNotStart
 	h.apiEnded, h.etcdHas, h.drained, h.enables = from.apiEnded, from.etcdHas, maps.Clone(from.drained), maps.Clone(from.enables)
 	h.etcdTrusts, h.Deposed = from.etcdTrusts, from.Deposed
+	h.damaged, h.missed, h.stopped = from.damaged, slices.Clone(from.missed), from.stopped
 	h.isolated, h.isolatedUntil, h.rebooting = from.isolated, from.isolatedUntil, from.rebooting
 	if from.failing != nil {
 		now := *from.failing

@@ -89,6 +89,9 @@ func (h *Host) exists(unit string) (unitKind, bool) {
 		return kind, false
 	}
 	for _, p := range kind.needs {
+		if h.damaged && !strings.HasPrefix(p, "/etc/systemd/") { // a unit outlives its program
+			continue
+		}
 		if _, ok := h.Files[p]; !ok || strings.HasPrefix(p, "/etc/systemd/") && !strings.Contains(h.Reloaded, p+" ") {
 			return kind, false
 		}
@@ -107,6 +110,10 @@ func (h *Host) start(argv []string, unit string) error {
 		h.halt(unit)
 		return nil
 	}
+	if h.lacksToRun(unit) {
+		return h.failToStart(argv, unit)
+	}
+	u.retries = false
 	if unit == "kubelet.service" && (h.KubeletDies > 0 || h.refusesKubeletFlags()) {
 		u.Active, u.Runs = false, "" // systemctl start still succeeds
 		return nil
@@ -140,7 +147,7 @@ func (h *Host) enable(argv []string, unit string) error {
 func (h *Host) halt(unit string) {
 	if u := h.Units[unit]; u != nil {
 		h.orphans = h.orphans || unit == "kubelet.service" && u.Active
-		u.Active, u.Runs = false, ""
+		u.Active, u.Runs, u.retries = false, "", false
 	}
 }
 

@@ -59,6 +59,12 @@ func Database(t testing.TB, revision int64, members ...uint64) []byte {
 // alarms for the members in full.
 func DatabaseWith(t testing.TB, revision int64, objects []Object, full []uint64, members ...uint64) []byte {
 	t.Helper()
+	return Labelled(t, "", revision, objects, full, members...)
+}
+
+// Labelled is like DatabaseWith, but also holds a text that no hash of the keys covers.
+func Labelled(t testing.TB, label string, revision int64, objects []Object, full []uint64, members ...uint64) []byte {
+	t.Helper()
 	db, err := bbolt.Open(filepath.Join(t.TempDir(), "db"), 0o600, &bbolt.Options{NoSync: true})
 	if err != nil {
 		t.Fatal(err)
@@ -95,6 +101,11 @@ func DatabaseWith(t testing.TB, revision int64, objects []Object, full []uint64,
 		}
 		for _, id := range members {
 			if err := buckets["members"].Put(fmt.Appendf(nil, "%x", id), []byte("{}")); err != nil {
+				return err
+			}
+		}
+		if label != "" {
+			if err := buckets["meta"].Put([]byte("label"), []byte(label)); err != nil {
 				return err
 			}
 		}

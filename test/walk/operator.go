@@ -22,7 +22,6 @@ import (
 	"github.com/ha-install/ha-install/provision/state"
 	"github.com/ha-install/ha-install/provision/status"
 	"github.com/ha-install/ha-install/test/fakeclock"
-	"github.com/ha-install/ha-install/test/kubeapi"
 	"github.com/ha-install/ha-install/test/scenario"
 	"github.com/ha-install/ha-install/test/sim"
 )
@@ -42,10 +41,10 @@ type Operator struct {
 	t       *testing.T
 	sites   *Sites
 	all     *inventory.Cluster
-	spare   int                        // the number of the next master that was never used
-	backups map[string]*kubeapi.Server // what each backup of Backup holds, by path
+	spare   int // the number of the next master that was never used
+	books   books
 	newest  string
-	rebuilt bool // the simulator forgets then which key has encrypted a Secret
+	rebuilt bool // from a snapshot
 	changed bool // by the last command
 	points  int  // the cut points of the last command
 	steps   []Step
@@ -70,11 +69,13 @@ func (s *Sites) Start(t *testing.T, l Layout, f func(*testing.T, *Operator)) {
 	t.Helper()
 	start, c := s.installed(t, l), scenario.WithoutCA(l.inventory())
 	fakeclock.Run(t, func(t *testing.T) {
-		o := &Operator{t: t, sites: s, all: everyHost(c), spare: l.Masters + 1, backups: map[string]*kubeapi.Server{}}
+		o := &Operator{t: t, sites: s, all: everyHost(c), spare: l.Masters + 1}
+		o.books = books{clusters: map[string][]string{}, backups: map[string][]string{}}
 		o.World = start.SlowWorld(t, o.all)
 		o.World.MayRotateCA = true
 		o.World.FollowEndpoints()
-		tenant(o.World)
+		o.World.KeepSnapshots()
+		o.moveIn()
 		o.use(c)
 		if c.IsAdopted() {
 			if err := scenario.Adopt(t.Context(), o.World, c, s.dirs[0], false, nil); err != nil {
@@ -133,7 +134,7 @@ func (o *Operator) pause() {
 		o.World.FailOverLeases(name)
 	}
 	o.World.MayLoseQuorum = false
-	o.World.Write()
+	o.write()
 }
 
 // Run runs a command with an inventory.
@@ -146,12 +147,10 @@ func (o *Operator) Run(line string, file *inventory.Cluster, kill Kill) error {
 	}
 	w := o.World
 	before, expiries, recent, note := o.snapshot(), w.Expiries(), w.MostRecent(), o.restoreNote()
+	had := o.reachable()
 	w.ExpectPlugin(file.Spec.Network.CNI.Plugin)
 	w.MayLeave, w.MayLoseQuorum = c.hosts, c.stopsEtcd()
 	w.MayLoseEndpoint = c.verb == "reboot" && len(file.Balancers()) == 1 // its plan says so
-	if c.verb == "restore" || note.Done || note.Token == "" {            // else recover may finish a restore
-		w.Stored = o.backups[c.from]
-	}
 	o.steps = append(o.steps, Step{Line: line, File: file})
 	err = o.execute(c, line, file, kill)
 	w.CatchUp()
@@ -176,6 +175,7 @@ func (o *Operator) Run(line string, file *inventory.Cluster, kill Kill) error {
 			w.WipeData(name)
 		}
 	}
+	o.account(c, had, o.restoreNote())
 	o.check()
 	return err
 }
@@ -264,15 +264,7 @@ func (o *Operator) restoreNote() (newest state.RestoreNote) {
 
 // check reports each of the simulator's complaints once.
 func (o *Operator) check() {
-	complaints := append(o.World.Violations(), o.World.Lost()...)
-	stored := o.World.API.Get("secrets", "shop", "password") != nil || // only a reset may end it
-		!slices.ContainsFunc(o.steps, func(s Step) bool { return strings.HasPrefix(s.Line, "ha-install reset ") })
-	for _, name := range o.World.MostRecent() {
-		keys, _ := o.World.Host(name).EncryptionKeys()
-		if key := o.World.EncryptedWith("shop/password"); len(keys) > 0 && stored && !o.rebuilt && !slices.Contains(keys, key) {
-			complaints = append(complaints, name+" cannot read the tenant's Secret")
-		}
-	}
+	complaints := slices.Concat(o.World.Violations(), o.World.Lost(), o.audit())
 	for _, text := range complaints {
 		if !slices.Contains(o.Wrong, text) && len(o.Wrong) < 5 { // the first explain the rest
 			o.wrong("%s", text)
@@ -301,17 +293,6 @@ func (o *Operator) Status(file *inventory.Cluster) status.Status {
 		o.wrong("status says PASS, but %s", strings.Join(faults, "; "))
 	}
 	return st
-}
-
-// Backup runs backup create, and returns the backup's path, or "".
-func (o *Operator) Backup() string {
-	o.pause()
-	b, err := scenario.BackUp(o.t.Context(), o.World, o.Current(), scenario.BackupsIn(o.World), nil, nil)
-	if o.note("ha-install backup create %s  # %v", o.nameOf(o.Current()), err == nil); err == nil {
-		o.backups[b.Path], o.newest = o.World.API.Clone(), b.Path
-		o.steps = append(o.steps, Step{Line: "ha-install backup create INVENTORY", File: o.Current()})
-	}
-	return b.Path
 }
 
 // PowerOff kills a host at once, whatever runs on it.

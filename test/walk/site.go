@@ -14,7 +14,6 @@ import (
 	"github.com/ha-install/ha-install/provision/bundle"
 	"github.com/ha-install/ha-install/provision/upstream"
 	"github.com/ha-install/ha-install/test/clusters"
-	"github.com/ha-install/ha-install/test/kubeapi"
 	"github.com/ha-install/ha-install/test/scenario"
 	"github.com/ha-install/ha-install/test/sim"
 )
@@ -140,11 +139,6 @@ func (s *Sites) installed(t *testing.T, l Layout) *sim.State {
 		}
 	})
 	return s.states[l]
-}
-
-// tenant gives the cluster a Secret, which every master must be able to read.
-func tenant(w *sim.World) {
-	w.API.Set("secrets", "shop", "password", kubeapi.Object{"data": kubeapi.Object{"password": "aHVzaA=="}})
 }
 
 // describe says what an edit has changed, as a comment for a transcript.

@@ -111,6 +111,7 @@ func (o *Operator) workflow(c command, file *inventory.Cluster) (*inventory.Clus
 		"migrate addresses":                addresses.Workflow(addresses.Options{Lost: c.lost, AcceptLoss: c.acceptLoss, Backup: backups}),
 		"etcd defragment":                  maintain.Defragment(c.all),
 		"etcd move-leader":                 maintain.MoveLeader(""),
+		"etcd alarms disarm":               maintain.DisarmAlarms(),
 		"recover":                          recovery.Workflow(recovery.Options{Way: recovery.Way(c.way), Lost: c.lost, Backup: backups}),
 		"restore":                          restore.Workflow(restore.Options{From: c.from, Again: true, Backup: backups}),
 		"reset":                            reset.Workflow(reset.Options{Backup: backups}),

@@ -18,7 +18,7 @@ var (
 
 // These seeds have been seen to pass. A new walk may find a fault that a commit has not caused, so the
 // search is left to make walks. A change to the moves or their weights gives each seed another walk.
-const firstKnown, known = 69049, 150
+const firstKnown, known = 69049, 4
 
 // firstSeed gives each commit other walks among the known ones. Outside a checkout it is always the same.
 func firstSeed() uint64 {

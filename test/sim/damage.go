@@ -1,0 +1,150 @@
+package sim
+
+import (
+	"fmt"
+	"maps"
+	"path"
+	"slices"
+	"strings"
+
+	corev1 "k8s.io/api/core/v1"
+)
+
+const (
+	kubeletUnit    = "kubelet.service"
+	containerdUnit = "containerd.service"
+)
+
+// Damage takes one item of its declaration from a host, by the item's kind and name. What runs there goes on
+// running. From then on the host's daemons start only with all that they need, and its Node follows its kubelet.
+// It fails for an item that the host does not have.
+func (w *World) Damage(name, kind, item string) error {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	h := w.hosts[name]
+	if !h.takeAway(kind, item) {
+		return fmt.Errorf("%s has no %s %s", name, kind, item)
+	}
+	h.damaged = true
+	w.acceptLosses()
+	return nil
+}
+
+func (h *Host) takeAway(kind, name string) (had bool) {
+	switch kind {
+	case "unit":
+		if path.Ext(name) == "" {
+			name += ".service"
+		}
+		if u := h.Units[name]; u != nil {
+			had, u.Enabled = u.Enabled, false
+		}
+	case "kernel setting":
+		h.TurnOff(name)
+		had = true
+	case "image":
+		for ref := range h.Images {
+			if strings.HasPrefix(ref, name+":") {
+				delete(h.Images, ref)
+				had = true
+			}
+		}
+	case "program", "package":
+		if h.Packages[name] == "" {
+			return h.takeAway("file", ProgramFile(name))
+		}
+		delete(h.Packages, name)
+		had = true
+	case "file":
+		_, had = h.Files[name]
+		delete(h.Files, name)
+	}
+	return had
+}
+
+// Crash ends a daemon, which systemd then starts again if it can.
+func (w *World) Crash(name, unit string) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	h := w.hosts[name]
+	if h.active(unit) {
+		h.halt(unit)
+		_ = h.start(nil, unit) // nobody waits for it
+	}
+	w.acceptLosses()
+}
+
+// lacksToRun reports whether a daemon of a damaged host would exit at once.
+func (h *Host) lacksToRun(unit string) bool {
+	needs := map[string][]string{
+		kubeletUnit:    {ProgramFile("kubelet"), "/etc/kubernetes/kubelet.conf"},
+		containerdUnit: {ProgramFile("containerd")},
+		haproxyUnit:    {"/etc/haproxy/haproxy.cfg", "/etc/haproxy/kubernetes-ca.crt"},
+	}
+	gone := func(file string) bool { return h.Files[file].Content == nil }
+	return h.damaged && (slices.ContainsFunc(needs[unit], gone) || unit == kubeletUnit && !h.active(containerdUnit))
+}
+
+// failToStart leaves the unit to systemd's Restart=. The kubelet's does not notify, so its start succeeds.
+func (h *Host) failToStart(argv []string, unit string) error {
+	h.halt(unit)
+	h.unit(unit).retries = true
+	if unit == kubeletUnit {
+		return nil
+	}
+	return h.failure(argv, 1, "Job for "+unit+" failed because the control process exited with error code.")
+}
+
+// restarts is systemd's NRestarts of the kubelet.
+func (h *Host) restarts() int {
+	const many = 20
+	if u := h.Units[kubeletUnit]; u != nil && u.retries {
+		return many
+	}
+	return h.KubeletDies
+}
+
+// reconcile does what systemd, the node controller and the scheduler do by themselves.
+func (w *World) reconcile() {
+	for _, h := range w.hosts {
+		if h.damaged {
+			h.retryUnits()
+			h.followKubelet()
+		}
+	}
+	w.runGuard()
+}
+
+func (h *Host) retryUnits() {
+	for _, unit := range slices.Sorted(maps.Keys(h.Units)) {
+		if h.Units[unit].retries && !h.lacksToRun(unit) {
+			_ = h.start(nil, unit) // nobody waits for it
+		}
+	}
+}
+
+const (
+	kubeletSilent = "Kubelet stopped posting node status."
+	runtimeDown   = "container runtime is down"
+)
+
+// followKubelet sets the Node's condition Ready, without the node controller's grace period.
+func (h *Host) followKubelet() {
+	stored := h.w.API.Get("nodes", "", h.name)
+	if stored == nil || !h.w.takesWrites() {
+		return
+	}
+	var n corev1.Node
+	typed(stored, &n)
+	now := corev1.NodeCondition{Type: corev1.NodeReady, Status: corev1.ConditionTrue}
+	switch {
+	case !h.active(kubeletUnit):
+		now.Status, now.Reason, now.Message = corev1.ConditionUnknown, "NodeStatusUnknown", kubeletSilent
+	case !h.active(containerdUnit):
+		now.Status, now.Reason, now.Message = corev1.ConditionFalse, "KubeletNotReady", runtimeDown
+	}
+	if was := n.Status.Conditions[0]; was.Message != now.Message && was.Message != noNetwork {
+		n.Status.Conditions[0] = now
+		h.w.API.Set("nodes", "", h.name, n)
+	}
+}
