@@ -139,6 +139,13 @@ func (s *Server) Get(resource, namespace, name string) Object {
 	return copied(s.objects[key{resource, namespace, name}])
 }
 
+// Peek is Get without the copy, for a caller that changes nothing.
+func (s *Server) Peek(resource, namespace, name string) Object {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.objects[key{resource, namespace, name}]
+}
+
 // Remove deletes an object.
 func (s *Server) Remove(resource, namespace, name string) {
 	s.mu.Lock()

@@ -71,9 +71,10 @@ func Sample(cuts []sim.Cut, n int) []sim.Cut {
 	if n == 0 || len(cuts) <= n {
 		return cuts
 	}
-	rank := func(c sim.Cut) []byte {
+	rank := map[sim.Cut][]byte{}
+	for _, c := range cuts {
 		sum := sha256.Sum256(fmt.Append(nil, *SeedFlag, c))
-		return sum[:]
+		rank[c] = sum[:]
 	}
-	return slices.SortedFunc(slices.Values(cuts), func(a, b sim.Cut) int { return bytes.Compare(rank(a), rank(b)) })[:n]
+	return slices.SortedFunc(slices.Values(cuts), func(a, b sim.Cut) int { return bytes.Compare(rank[a], rank[b]) })[:n]
 }

@@ -17,10 +17,11 @@ func (w *World) followIPv6(act string) {
 		if h.ipv6 == "" || hasCilium(w.API) || !h.keepsFlannel() {
 			continue
 		}
-		n := h.node()
-		if len(n.Spec.PodCIDRs) < 2 {
+		spec, _ := w.API.Peek("nodes", "", h.name)["spec"].(kubeapi.Object)
+		if subnets, _ := spec["podCIDRs"].([]any); len(subnets) < 2 {
 			continue
 		}
+		n := h.node()
 		if h.Bridge != string(n.UID) { // the Node is new, with the former IPv4 subnet
 			h.Bridge = string(n.UID)
 			w.inspectAllocators(act)
@@ -31,7 +32,7 @@ func (w *World) followIPv6(act string) {
 			w.API.Set("nodes", "", h.name, n)
 		}
 		h.startFlannel()
-		if w.API.Get("pods", "kube-system", "coredns-local-daemon-on-"+h.name) == nil {
+		if w.API.Peek("pods", "kube-system", "coredns-local-daemon-on-"+h.name) == nil {
 			runDaemons(w.API)
 		}
 	}
@@ -42,7 +43,7 @@ func (h *Host) keepsFlannel() bool {
 	if h.moved && !h.off && h.active("kubelet.service") && h.w.runsFlannel() { // a change of addresses has deleted its pod
 		h.startFlannel()
 	}
-	if _, runs := h.Files[subnetFile]; runs || !h.active("kubelet.service") || h.w.API.Get("nodes", "", h.name) == nil || h.w.API.Get("pods", flannelName, h.name) == nil {
+	if _, runs := h.Files[subnetFile]; runs || !h.active("kubelet.service") || h.w.API.Peek("nodes", "", h.name) == nil || h.w.API.Peek("pods", flannelName, h.name) == nil {
 		return runs
 	}
 	h.Put(subnetFile, 0o644, h.announceIPv6())

@@ -4,7 +4,6 @@ import (
 	"crypto/sha256"
 	"encoding/hex"
 	"fmt"
-	"maps"
 	"slices"
 	"strings"
 )
@@ -71,7 +70,7 @@ func (w *World) unused() bool {
 			return false
 		}
 	}
-	return len(w.etcd.members) == 1 && w.API.Get("configmaps", "kube-system", "kubeadm-config") == nil
+	return len(w.etcd.members) == 1 && w.API.Peek("configmaps", "kube-system", "kubeadm-config") == nil
 }
 
 // inspectDeletion requires that a deleted Node's kubelet has stopped. A running one would
@@ -161,10 +160,4 @@ func (h *Host) caSet() string {
 	return set
 }
 
-func (w *World) sorted() []*Host {
-	all := make([]*Host, 0, len(w.hosts))
-	for _, name := range slices.Sorted(maps.Keys(w.hosts)) {
-		all = append(all, w.hosts[name])
-	}
-	return all
-}
+func (w *World) sorted() []*Host { return slices.Clone(w.byName) }

@@ -23,7 +23,7 @@ const (
 )
 
 func hasCilium(api *kubeapi.Server) bool {
-	return api.Get("daemonsets", "kube-system", "cilium") != nil
+	return api.Peek("daemonsets", "kube-system", "cilium") != nil
 }
 
 // runsOn knows only the selector that Cilium has beside flannel.
@@ -37,9 +37,9 @@ func controlCilium(api *kubeapi.Server) {
 	if hasCilium(api) {
 		runDaemons(api)
 	}
-	if api.Get("deployments", "kube-system", operator) == nil {
+	if api.Peek("deployments", "kube-system", operator) == nil {
 		api.Remove("pods", "kube-system", operator)
-	} else if api.Get("pods", "kube-system", operator) == nil {
+	} else if api.Peek("pods", "kube-system", operator) == nil {
 		api.Set("pods", "kube-system", operator, corev1.Pod{
 			ObjectMeta: metav1.ObjectMeta{Labels: map[string]string{"name": operator}},
 			Status:     corev1.PodStatus{Conditions: []corev1.PodCondition{{Type: corev1.PodReady, Status: corev1.ConditionTrue}}},
@@ -55,12 +55,12 @@ func (w *World) RunFlannel() {
 }
 
 func (w *World) runsFlannel() bool {
-	return slices.ContainsFunc(w.sorted(), func(h *Host) bool { return w.API.Get("pods", flannelName, h.name) != nil })
+	return slices.ContainsFunc(w.sorted(), func(h *Host) bool { return w.API.Peek("pods", flannelName, h.name) != nil })
 }
 
 func (h *Host) startFlannel() {
 	api := h.w.API
-	if api.Get("nodes", "", h.name) == nil || api.Get("daemonsets", flannelName, flannelName) == nil || api.Get("pods", flannelName, h.name) != nil {
+	if api.Peek("nodes", "", h.name) == nil || api.Peek("daemonsets", flannelName, flannelName) == nil || api.Peek("pods", flannelName, h.name) != nil {
 		return
 	}
 	api.Set("pods", flannelName, h.name, corev1.Pod{
@@ -101,7 +101,7 @@ func (w *World) runAgents(act string) {
 	}
 	for _, h := range w.sorted() {
 		h.startFlannel()
-		if w.API.Get("pods", "kube-system", "cilium-daemon-on-"+h.name) == nil || !h.active("kubelet.service") {
+		if w.API.Peek("pods", "kube-system", "cilium-daemon-on-"+h.name) == nil || !h.active("kubelet.service") {
 			continue
 		}
 		if h.Bridge != "" {

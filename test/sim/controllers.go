@@ -78,7 +78,7 @@ func (w *World) moveLeases(gone *Host) {
 // mirror reports whether the pod mirrors a static pod.
 func mirror(api *kubeapi.Server, namespace, name string) bool {
 	var p corev1.Pod
-	typed(api.Get("pods", namespace, name), &p)
+	typed(api.Peek("pods", namespace, name), &p)
 	return p.Annotations[corev1.MirrorPodAnnotationKey] != ""
 }
 
@@ -95,7 +95,7 @@ func control(api *kubeapi.Server) {
 		if resource == "nodes" || namespace == metav1.NamespaceSystem && (resource == "pods" || resource == "deployments") {
 			controlCilium(api)
 		}
-		tenant := api.Get("replicasets", namespace, namespace) != nil
+		tenant := api.Peek("replicasets", namespace, namespace) != nil
 		if tenant || resource == "nodes" {
 			replicate(api)
 		}
@@ -116,7 +116,7 @@ func control(api *kubeapi.Server) {
 			for i, name := range api.Names("nodes") {
 				node := strings.TrimPrefix(name, "/")
 				var n corev1.Node
-				typed(api.Get("nodes", "", node), &n)
+				typed(api.Peek("nodes", "", node), &n)
 				api.Set("pods", namespace, "probe-"+node, corev1.Pod{
 					ObjectMeta: metav1.ObjectMeta{Labels: map[string]string{"app": "probe"}},
 					Spec:       corev1.PodSpec{NodeName: node},

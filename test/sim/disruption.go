@@ -22,7 +22,7 @@ func countDisruptions(api *kubeapi.Server, namespace string) {
 			continue
 		}
 		var b policyv1.PodDisruptionBudget
-		typed(api.Get("poddisruptionbudgets", namespace, name), &b)
+		typed(api.Peek("poddisruptionbudgets", namespace, name), &b)
 		selector, err := metav1.LabelSelectorAsSelector(b.Spec.Selector)
 		if err != nil {
 			panic(err)
@@ -34,7 +34,7 @@ func countDisruptions(api *kubeapi.Server, namespace string) {
 				continue
 			}
 			var p corev1.Pod
-			if typed(api.Get("pods", namespace, pod), &p); selector.Matches(labels.Set(p.Labels)) {
+			if typed(api.Peek("pods", namespace, pod), &p); selector.Matches(labels.Set(p.Labels)) {
 				b.Status.ExpectedPods++
 				if p.DeletionTimestamp == nil && ready(&p) {
 					b.Status.CurrentHealthy++

@@ -33,7 +33,7 @@ func installCoreDNS(api *kubeapi.Server, pod corev1.PodSpec) {
 		Status: appsv1.DeploymentStatus{UpdatedReplicas: count, AvailableReplicas: count},
 	})
 	api.Set("services", "kube-system", "kube-dns", corev1.Service{Spec: corev1.ServiceSpec{ClusterIP: dnsServiceIP, Selector: labels}})
-	if api.Get("configmaps", "kube-system", "coredns") == nil {
+	if api.Peek("configmaps", "kube-system", "coredns") == nil {
 		api.Set("configmaps", "kube-system", "coredns", corev1.ConfigMap{})
 	}
 }
@@ -46,14 +46,14 @@ func runDaemons(api *kubeapi.Server) {
 		name, system := strings.CutPrefix(name, "kube-system/")
 		var set appsv1.DaemonSet
 		if system {
-			typed(api.Get("daemonsets", "kube-system", name), &set)
+			typed(api.Peek("daemonsets", "kube-system", name), &set)
 		}
 		if set.Spec.Selector == nil {
 			continue
 		}
 		for _, node := range api.Names("nodes") {
 			var n corev1.Node
-			typed(api.Get("nodes", "", node[1:]), &n)
+			typed(api.Peek("nodes", "", node[1:]), &n)
 			if !runsOn(&set, &n) {
 				continue
 			}

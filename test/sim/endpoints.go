@@ -64,7 +64,7 @@ func (h *Host) balancerAt(ip, port string) *Host {
 // name that all API servers have.
 func (w *World) inspectEndpoints(act string) {
 	for _, h := range w.sorted() {
-		server := serverLine.FindSubmatch(h.Files["/etc/kubernetes/kubelet.conf"].Content)
+		server := h.w.servers.of(h.Files["/etc/kubernetes/kubelet.conf"], serverLine.FindSubmatch)
 		if server == nil {
 			continue
 		}

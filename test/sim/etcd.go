@@ -124,7 +124,7 @@ func (h *Host) active(unit string) bool {
 
 // at returns a member's host, or nil for a member from AddGhost.
 func (w *World) at(m *member) *Host {
-	for _, h := range w.hosts {
+	for _, h := range w.byName {
 		if h.peerURL == m.peerURL {
 			return h
 		}

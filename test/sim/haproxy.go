@@ -58,15 +58,25 @@ func (h *Host) askHAProxy(argv []string) ([]byte, error) {
 // backends are the hosts that HAProxy's configuration names as servers.
 func (h *Host) backends() []*Host {
 	var all []*Host
-	api, _, _ := strings.Cut(string(h.Files[haproxyConfig].Content), "\nlisten ")
-	api, _, _ = strings.Cut(api, "\nbackend etcd-ready")
-	api, _, _ = strings.Cut(api, "\nbackend master-reachable")
-	for line := range strings.Lines(api) {
-		if f := strings.Fields(line); len(f) > 2 && f[0] == "server" && !h.w.hasLeft(f[1], f[2]) {
+	for _, f := range h.w.lists.of(h.Files[haproxyConfig], apiServerLines) {
+		if !h.w.hasLeft(f[1], f[2]) {
 			all = append(all, h.w.hosts[f[1]])
 		}
 	}
 	return slices.DeleteFunc(all, func(s *Host) bool { return s == nil })
+}
+
+// apiServerLines returns the words of each line that names an API server.
+func apiServerLines(config []byte) (lines [][]string) {
+	api, _, _ := strings.Cut(string(config), "\nlisten ")
+	api, _, _ = strings.Cut(api, "\nbackend etcd-ready")
+	api, _, _ = strings.Cut(api, "\nbackend master-reachable")
+	for line := range strings.Lines(api) {
+		if f := strings.Fields(line); len(f) > 2 && f[0] == "server" {
+			lines = append(lines, f)
+		}
+	}
+	return lines
 }
 
 // balancesAt reports whether the host's HAProxy runs with its files, as a local balancer at this port.

@@ -70,7 +70,7 @@ func (h *Host) loopbackAt(port string) string {
 }
 
 func (h *Host) node() (n corev1.Node) {
-	if stored := h.w.API.Get("nodes", "", h.name); stored != nil {
+	if stored := h.w.API.Peek("nodes", "", h.name); stored != nil {
 		typed(stored, &n)
 	}
 	return n

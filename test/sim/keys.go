@@ -62,7 +62,7 @@ func (w *World) secretVersions() map[string]string {
 	all := map[string]string{}
 	for _, name := range w.API.Names("secrets") {
 		namespace, own, _ := strings.Cut(name, "/")
-		all[name] = fmt.Sprint(w.API.Get("secrets", namespace, own)["metadata"].(map[string]any)["resourceVersion"])
+		all[name] = fmt.Sprint(w.API.Peek("secrets", namespace, own)["metadata"].(map[string]any)["resourceVersion"])
 	}
 	return all
 }

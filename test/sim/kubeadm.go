@@ -125,7 +125,7 @@ func (h *Host) register() {
 
 // nodeUID returns the Node's UID, or "" if there is no such Node.
 func (w *World) nodeUID(name string) string {
-	meta, _ := w.API.Get("nodes", "", name)["metadata"].(kubeapi.Object)
+	meta, _ := w.API.Peek("nodes", "", name)["metadata"].(kubeapi.Object)
 	uid, _ := meta["uid"].(string)
 	return uid
 }

@@ -30,8 +30,8 @@ func (w *World) inspectServed(act string) {
 // endpointIn returns the server of a running Node's kubelet, or "", and whether one of the API servers
 // answers there under that name.
 func (h *Host) endpointIn(up []*Host) (server string, served bool) {
-	m := serverLine.FindSubmatch(h.Files["/etc/kubernetes/kubelet.conf"].Content)
-	if m == nil || h.off || !h.active("kubelet.service") || h.w.API.Get("nodes", "", h.name) == nil {
+	m := h.w.servers.of(h.Files["/etc/kubernetes/kubelet.conf"], serverLine.FindSubmatch)
+	if m == nil || h.off || !h.active("kubelet.service") || h.w.API.Peek("nodes", "", h.name) == nil {
 		return "", false
 	}
 	if _, master := h.Files[etcdManifest]; master && h.running() == nil { // it is leaving, or restarts
@@ -65,7 +65,7 @@ func (w *World) Faults(masters []string) (all []string) {
 			all = append(all, h.name+" does not reach "+server)
 		}
 	}
-	if hasCilium(w.API) && w.API.Get("daemonsets", flannelName, flannelName) != nil {
+	if hasCilium(w.API) && w.API.Peek("daemonsets", flannelName, flannelName) != nil {
 		all = append(all, "it has two pod networks")
 	}
 	return all

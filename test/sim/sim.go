@@ -15,6 +15,8 @@ import (
 	"crypto/tls"
 	"fmt"
 	"io"
+	"maps"
+	"slices"
 	"sync"
 	"syscall"
 	"testing"
@@ -69,6 +71,7 @@ type World struct {
 
 	mu     sync.Mutex
 	hosts  map[string]*Host
+	byName []*Host
 	counts map[[2]string]int // calls, by host and name
 	trace  []Call
 	cut    *Cut
@@ -90,6 +93,8 @@ type World struct {
 	names   map[named]bool                 // whether a certificate has a name
 	trusted map[[2]*byte]bool              // whether a CA accepts a certificate
 	served  map[string]bool                // by node, whether it had its endpoint at the last check; see FollowEndpoints
+	servers parsed[[][]byte]               // the serverLine of kubeconfigs
+	lists   parsed[[][]string]             // the server lines of HAProxy's files
 	steps   map[string]StepScript
 	temp    string
 	etcd    etcdState
@@ -126,6 +131,9 @@ func New(t testing.TB, c *inventory.Cluster) *World {
 	t.Cleanup(w.end)
 	for _, ih := range c.Spec.Hosts {
 		w.hosts[ih.Name] = newHost(w, ih)
+	}
+	for _, name := range slices.Sorted(maps.Keys(w.hosts)) {
+		w.byName = append(w.byName, w.hosts[name])
 	}
 	return w
 }

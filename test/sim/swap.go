@@ -63,7 +63,7 @@ func (h *Host) flagOf(component, name string) string {
 // A cluster that never had its CAs rotated has no such ConfigMap here.
 func (h *Host) publishRootCA() {
 	file := h.flagOf("kube-controller-manager", rootCAFlag)
-	if file == "" || file == pkiDir+"/ca.crt" && h.w.API.Get("configmaps", "kube-system", "kube-root-ca.crt") == nil {
+	if file == "" || file == pkiDir+"/ca.crt" && h.w.API.Peek("configmaps", "kube-system", "kube-root-ca.crt") == nil {
 		return
 	}
 	h.w.API.Set("configmaps", "kube-system", "kube-root-ca.crt", corev1.ConfigMap{Data: map[string]string{"ca.crt": string(h.Files[file].Content)}})

@@ -36,7 +36,7 @@ func podsOf(api *kubeapi.Server, namespace string) (pods []corev1.Pod) {
 	for _, name := range api.Names("pods") {
 		if name, here := strings.CutPrefix(name, namespace+"/"); here {
 			var p corev1.Pod
-			typed(api.Get("pods", namespace, name), &p)
+			typed(api.Peek("pods", namespace, name), &p)
 			pods = append(pods, p)
 		}
 	}
@@ -49,13 +49,13 @@ func replicate(api *kubeapi.Server) {
 	for _, name := range api.Names("replicasets") {
 		namespace, name, _ := strings.Cut(name, "/")
 		var set appsv1.ReplicaSet
-		if typed(api.Get("replicasets", namespace, name), &set); name != namespace || set.Spec.Replicas == nil {
+		if typed(api.Peek("replicasets", namespace, name), &set); name != namespace || set.Spec.Replicas == nil {
 			continue // not of AddTenant
 		}
 		owner := metav1.NewControllerRef(&set, appsv1.SchemeGroupVersion.WithKind("ReplicaSet"))
 		for i := len(podsOf(api, namespace)); i < int(*set.Spec.Replicas) && api.AdmitsPod(namespace); i++ {
 			pod := name + "-x"
-			for api.Get("pods", namespace, pod) != nil {
+			for api.Peek("pods", namespace, pod) != nil {
 				pod += "x"
 			}
 			api.Set("pods", namespace, pod, corev1.Pod{ObjectMeta: metav1.ObjectMeta{Labels: map[string]string{"app": name}, OwnerReferences: []metav1.OwnerReference{*owner}}})
@@ -80,7 +80,7 @@ func replicate(api *kubeapi.Server) {
 func schedulableWorkers(api *kubeapi.Server) (names []string) {
 	for _, name := range api.Names("nodes") {
 		var n corev1.Node
-		typed(api.Get("nodes", "", name[1:]), &n)
+		typed(api.Peek("nodes", "", name[1:]), &n)
 		if _, master := n.Labels["node-role.kubernetes.io/control-plane"]; !master && !n.Spec.Unschedulable {
 			names = append(names, n.Name)
 		}
