@@ -6,8 +6,8 @@ SHELL := /bin/bash
 VERSION := $(shell git describe --tags --always --dirty 2>/dev/null || echo development)
 MODULE := github.com/ha-install/ha-install
 LDFLAGS := -s -w -X $(MODULE)/cmd.Version=$(VERSION) -X $(MODULE)/cmd.commit=$(shell git rev-parse HEAD 2>/dev/null)
-# Its exported Go names stay.
-RELEASED := 5ae2ec2c
+# Its exported Go names stay. test/record names it too; run make evidence after a change.
+RELEASED := b527f1b4
 # Only code that is newer gets the newer linters.
 LINTED_SINCE := a6eb37d
 export HA_INSTALL_CACHE ?= $(HOME)/.cache/ha-install
@@ -185,6 +185,10 @@ MINUTES ?= 120
 e2e-overdue: go ## The long suites that are most overdue, for MINUTES=120
 	@due=$$($(RECORD) overdue $(MINUTES) $(SUITES)) || exit; \
 	if [ -z "$$due" ]; then echo "No suite is overdue that fits into $(MINUTES) minutes."; else $(MAKE) --no-print-directory e2e-long SUITES="$$due"; fi
+
+.PHONY: evidence
+evidence: go ## Write the manual's table of what is tested from the record of the suites
+	$(RECORD) page
 
 .PHONY: emulator
 suite-machines suite-kernel suite-defaults suite-arm64: emulator

@@ -1,7 +1,6 @@
 package main
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -101,7 +100,7 @@ func (b *bench) atSize(ctx context.Context, n int, light []lab.LightHost, bundle
 // files, so its first run may change some.
 func (b *bench) idleByTheRelease(ctx context.Context, n int, light []lab.LightHost, bundle string) (r run, _ error) {
 	released, err := b.released(ctx)
-	if err = cmp.Or(err, b.handToTheRelease(ctx)); err != nil {
+	if err != nil {
 		return r, err
 	}
 	for range 2 {

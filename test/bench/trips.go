@@ -2,7 +2,6 @@ package main
 
 import (
 	"bytes"
-	"cmp"
 	"context"
 	"fmt"
 	"io"
@@ -43,7 +42,7 @@ func (b *bench) roundTrips(ctx context.Context, w io.Writer) error {
 		return err
 	}
 	now, err := b.idleCostOf(ctx, b.binary, "trips")
-	if err = cmp.Or(err, b.handToTheRelease(ctx)); err != nil {
+	if err != nil {
 		return err
 	}
 	then, err := b.idleCostOf(ctx, released, "trips-released")

@@ -7,10 +7,12 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+
+	"github.com/ha-install/ha-install/test/record"
 )
 
-// ReleasedCommit is the last release. The Makefile names it too.
-const ReleasedCommit = "5ae2ec2c"
+// ReleasedCommit is the last release.
+const ReleasedCommit = record.Release
 
 // Released returns the program of a commit. The first call builds it from the git history
 // into the cache.

@@ -19,15 +19,26 @@ var evidenceCell = regexp.MustCompile(`\| [^|\n]*?<!-- ([-a-z0-9 ]+) --> \|`)
 func Evidence(page string, runs map[string]Run) string {
 	return evidenceCell.ReplaceAllStringFunc(page, func(cell string) string {
 		suites := strings.Fields(evidenceCell.FindStringSubmatch(cell)[1])
-		evidence := "containers"
-		switch {
-		case slices.ContainsFunc(suites, func(s string) bool { return runs[s].Suite == "" }):
-			evidence = "**never**"
-		case slices.ContainsFunc(suites, func(s string) bool { return !runs[s].Passed }):
-			evidence = "**fails**"
-		case slices.Contains(emulated, suites[0]):
-			evidence = "own kernel"
-		}
-		return "| " + evidence + " <!-- " + strings.Join(suites, " ") + " --> |"
+		return "| " + weakest(suites, runs) + " <!-- " + strings.Join(suites, " ") + " --> |"
 	})
+}
+
+// weakest returns the evidence of the suite that has the least.
+func weakest(suites []string, runs map[string]Run) string {
+	some := func(is func(Run) bool) bool {
+		return slices.ContainsFunc(suites, func(s string) bool { return is(runs[s]) })
+	}
+	hosts := "containers"
+	if slices.Contains(emulated, suites[0]) {
+		hosts = "own kernel"
+	}
+	switch {
+	case some(func(r Run) bool { return r.Suite != "" && !r.Passed }):
+		return "**fails**"
+	case some(func(r Run) bool { return r.Suite == "" }):
+		return "**no record**"
+	case some(func(r Run) bool { return r.Release != Release }):
+		return hosts + ", **old**"
+	}
+	return hosts
 }

@@ -2,6 +2,9 @@
 //
 //	record run SUITE COMMAND...
 //	record overdue MINUTES SUITE...
+//	record page
+//
+// The last writes the manual's table of what is tested again, as each run does.
 package main
 
 import (
@@ -18,11 +21,13 @@ import (
 )
 
 func main() {
-	err := errors.New("usage: record run SUITE COMMAND... | record overdue MINUTES SUITE")
+	err := errors.New("usage: record run SUITE COMMAND... | record overdue MINUTES SUITE... | record page")
 	if args := os.Args[1:]; len(args) > 2 && args[0] == "run" {
 		err = run(args[1], args[2:])
 	} else if len(args) > 2 && args[0] == "overdue" {
 		err = overdue(args[1], args[2:])
+	} else if len(args) == 1 && args[0] == "page" {
+		err = updatePage()
 	}
 	if err != nil {
 		fmt.Fprintln(os.Stderr, err)
@@ -39,6 +44,9 @@ func git(args ...string) (string, error) {
 func run(suite string, argv []string) error {
 	commit, unknown := git("rev-parse", "--short=8", "HEAD")
 	changes, _ := git("status", "--porcelain", "--", ".", ":!"+record.File, ":!"+record.Page)
+	if _, err := record.Read(record.File); err != nil { // not only after an hour
+		return err
+	}
 	cmd, began := exec.Command(argv[0], argv[1:]...), time.Now()
 	cmd.Stdout, cmd.Stderr = os.Stdout, os.Stderr
 	err := cmd.Run()
