@@ -4,16 +4,15 @@ import (
 	"crypto/ecdsa"
 	"crypto/elliptic"
 	"crypto/rand"
+	"crypto/rsa"
 	"crypto/x509"
 	"crypto/x509/pkix"
 	"encoding/pem"
 	"math/big"
-	"strings"
 	"sync"
 	"time"
 
 	"github.com/ha-install/ha-install/provision/pki"
-	"github.com/ha-install/ha-install/templates"
 )
 
 // Pair returns two CA sets. They are generated once, because key generation is slow.
@@ -31,13 +30,17 @@ var Pair = sync.OnceValues(func() ([2]*pki.CASet, error) {
 // quickCASet returns a CA set with ECDSA keys. Simulated hosts sign thousands of certificates,
 // which takes a tenth of the test time with RSA.
 func quickCASet(now time.Time) (*pki.CASet, error) {
-	set, err := pki.New(now)
+	signer, err := rsa.GenerateKey(rand.Reader, 2048) // of service accounts' tokens
 	if err != nil {
 		return nil, err
 	}
-	files := map[string][]byte{}
-	for _, f := range set.Files() {
-		files[strings.TrimPrefix(f.Path, templates.PKIDir+"/")] = f.Content
+	public, err := x509.MarshalPKIXPublicKey(signer.Public())
+	if err != nil {
+		return nil, err
+	}
+	files := map[string][]byte{
+		pki.SAKey: pem.EncodeToMemory(&pem.Block{Type: "RSA PRIVATE KEY", Bytes: x509.MarshalPKCS1PrivateKey(signer)}),
+		pki.SAPub: pem.EncodeToMemory(&pem.Block{Type: "PUBLIC KEY", Bytes: public}),
 	}
 	for _, ca := range [][2]string{{pki.CACert, pki.CAKey}, {pki.EtcdCACert, pki.EtcdCAKey}, {pki.FrontProxyCACert, pki.FrontProxyCAKey}} {
 		if files[ca[0]], files[ca[1]], err = ellipticCA(ca[0], now); err != nil {

@@ -13,10 +13,10 @@ import (
 func TestOverdue(t *testing.T) {
 	t.Parallel()
 	runs := map[string]Run{
-		"fresh":   {Commit: "head", Minutes: 5, Passed: true},
-		"recent":  {Commit: "near", Minutes: 10, Passed: true},
-		"old":     {Commit: "far", Minutes: 30, Passed: true},
-		"failed":  {Commit: "head", Minutes: 1},
+		"fresh":  {Commit: "head", Minutes: 5, Passed: true},
+		"recent": {Commit: "near", Minutes: 10, Passed: true},
+		"old":    {Commit: "far", Minutes: 30, Passed: true},
+		"failed": {Commit: "head", Minutes: 1},
 	}
 	behind := func(commit string) int { return map[string]int{"near": 1, "far": 9}[commit] }
 	for minutes, want := range map[int]string{5: "", 10: "recent", 45: "old recent", 60: "failed", 150: "failed new old", 999: "failed new old recent"} {
