@@ -14,6 +14,8 @@ import (
 	"github.com/hashicorp/go-multierror"
 	kjson "sigs.k8s.io/json"
 	"sigs.k8s.io/yaml"
+
+	"github.com/ha-install/ha-install/templates/internal/memo"
 )
 
 // Object renders v as JSON would and drops what is unset: kubeadm's own types
@@ -179,9 +181,9 @@ func mergeNamed(base, raw []any) []any {
 func Strict(at string, m map[string]any, into any) error {
 	var all *multierror.Error
 	for left := maps.Clone(m); ; {
-		data, err := yaml.Marshal(left)
+		data, err := marshalYAML(left)
 		if err == nil {
-			data, err = yaml.YAMLToJSON(data)
+			data, err = yamlToJSON(data)
 		}
 		if err != nil {
 			return fmt.Errorf("%s: %w", at, err)
@@ -250,13 +252,27 @@ func plain(t reflect.Type) string {
 func YAML(objects ...map[string]any) ([]byte, error) {
 	docs := make([][]byte, 0, len(objects))
 	for _, o := range objects {
-		doc, err := yaml.Marshal(o)
+		doc, err := marshalYAML(o)
 		if err != nil {
 			return nil, fmt.Errorf("encode %v: %w", o["kind"], err)
 		}
 		docs = append(docs, doc)
 	}
 	return bytes.Join(docs, []byte("---\n")), nil
+}
+
+var (
+	jsonToYAML = memo.Of(yaml.JSONToYAML)
+	yamlToJSON = memo.Of(yaml.YAMLToJSON)
+)
+
+// marshalYAML is yaml.Marshal, whose second half takes most of the time.
+func marshalYAML(object map[string]any) ([]byte, error) {
+	data, err := json.Marshal(object)
+	if err != nil {
+		return nil, err
+	}
+	return jsonToYAML(data)
 }
 
 // Has reports whether the path leads to something in m.

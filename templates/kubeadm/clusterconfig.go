@@ -17,6 +17,7 @@ import (
 	"github.com/ha-install/ha-install/inventory"
 	"github.com/ha-install/ha-install/templates"
 	"github.com/ha-install/ha-install/templates/fields"
+	"github.com/ha-install/ha-install/templates/internal/memo"
 	"github.com/ha-install/ha-install/templates/timing"
 )
 
@@ -186,7 +187,11 @@ func kubeProxyConfiguration(c *inventory.Cluster) (map[string]any, error) {
 // ComparableConfiguration normalizes a ClusterConfiguration document, so
 // equivalent documents have equal bytes. It applies kubeadm's defaults and sorts
 // arguments and SANs. It drops the version, which upgrades change.
-func ComparableConfiguration(document []byte) ([]byte, error) {
+func ComparableConfiguration(document []byte) ([]byte, error) { return normalized(document) }
+
+var normalized = memo.Of(normalize)
+
+func normalize(document []byte) ([]byte, error) {
 	doc := &v1beta4.ClusterConfiguration{}
 	if err := yaml.UnmarshalStrict(document, doc); err != nil {
 		return nil, err

@@ -1,6 +1,7 @@
 package kubeadm
 
 import (
+	"bytes"
 	"fmt"
 	"maps"
 	"reflect"
@@ -11,6 +12,7 @@ import (
 	"sigs.k8s.io/yaml"
 
 	"github.com/ha-install/ha-install/inventory"
+	"github.com/ha-install/ha-install/templates/internal/memo"
 )
 
 // The component configurations that kubeadm keeps in ConfigMaps of kube-system.
@@ -125,6 +127,16 @@ func stored(c *inventory.Cluster, group string) ([]byte, error) {
 
 // component returns the configuration that kubeadm derives from documents for a group.
 func component(documents []byte, group string) ([]byte, error) {
+	return components(slices.Concat([]byte(group+"\n"), documents))
+}
+
+// components takes the group in the first line, and the documents after it.
+var components = memo.Of(func(input []byte) ([]byte, error) {
+	group, documents, _ := bytes.Cut(input, []byte("\n"))
+	return deriveComponent(documents, string(group))
+})
+
+func deriveComponent(documents []byte, group string) ([]byte, error) {
 	documents, newer, err := cutNewerFields(documents)
 	if err != nil {
 		return nil, err

@@ -56,6 +56,7 @@ var layers = []string{
 	"templates/kubeadm",
 	"templates/ templates/flannel templates/cilium",
 	"templates/fields templates/timing",
+	"templates/internal/memo",
 	"inventory/hostlist",
 	"inventory/",
 	"inventory/strictyaml",

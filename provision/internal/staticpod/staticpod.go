@@ -15,6 +15,7 @@ import (
 
 	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/utils/lru"
 	"sigs.k8s.io/yaml"
 
 	"github.com/ha-install/ha-install/inventory"
@@ -119,11 +120,21 @@ func parseTime(seconds string) (time.Time, error) {
 	return time.Unix(n, 0), err
 }
 
+// parsedPods has the pods of valid manifests, by their text. A gate reads the same ones four times a second.
+var parsedPods = lru.New(128)
+
 // parseManifest reports false for a file that the kubelet ignores, too.
 func parseManifest(encoded string) (m Manifest, valid bool) {
 	content, err := base64.StdEncoding.DecodeString(encoded)
 	m.Content = content
+	if pod, known := parsedPods.Get(encoded); known {
+		pod.(*corev1.Pod).DeepCopyInto(&m.Pod)
+		return m, true
+	}
 	valid = err == nil && yaml.Unmarshal(content, &m.Pod) == nil && m.Pod.Kind == "Pod" && len(m.Pod.Spec.Containers) > 0
+	if valid {
+		parsedPods.Add(encoded, m.Pod.DeepCopy())
+	}
 	return m, valid
 }
 
