@@ -8,11 +8,16 @@
 //
 // Whatever deletes an object, or changes one so that a controller deletes others, first fills in an impact
 // and has the Consent judge it. An outlook does that for the whole run, before the first change.
+//
+// A repair comes first, though. What the operator has not changed is judged when the hosts are done. If an addon's
+// drift cannot be undone, the run leaves that addon alone, and fails at its end.
 package addons
 
 import (
 	"context"
+	"fmt"
 	"slices"
+	"strings"
 
 	"github.com/ha-install/ha-install/provision/addonsource"
 	"github.com/ha-install/ha-install/provision/internal/netplugin"
@@ -33,15 +38,25 @@ func Stages(k *node.Kit) []phase.Stage {
 // Steps installs the addons in order, and then deletes what no addon has any more. The check belongs
 // before a run's first change: it refuses what the stages would refuse later.
 func Steps(k *node.Kit, consent Consent) (phase.Check, []phase.Stage) {
-	r := &run{Kit: k, consent: consent}
-	return phase.Check{Name: "what the addons would delete", Run: r.check},
-		[]phase.Stage{phase.InSequence(k.Addons, r.install), phase.One(r.prune())}
+	check, stages, last := StepsOfRun(k, consent, false)
+	return check, append(stages, last...)
+}
+
+// StepsOfRun is Steps for a run that has more to do after the addons. last belongs at its end, and reports the addons
+// that were left alone. repair means that the inventory is the last applied one, so that the check refuses nothing.
+func StepsOfRun(k *node.Kit, consent Consent, repair bool) (check phase.Check, stages, last []phase.Stage) {
+	r := &run{Kit: k, consent: consent, repair: repair}
+	if len(k.Addons) > 0 { // a gate, so that a plan fails only if it has nothing to change
+		last = []phase.Stage{phase.One(phase.Phase{Name: "addons", Gate: []phase.Check{{Name: "all addons to be applied", Run: r.reportHeld}}})}
+	}
+	return phase.Check{Name: "what the addons would delete", Run: r.check}, []phase.Stage{phase.InSequence(k.Addons, r.install), phase.One(r.prune())}, last
 }
 
 // run is one run, or one plan.
 type run struct {
 	*node.Kit
 	consent Consent
+	repair  bool     // the inventory is the last applied one
 	only    string   // if set, the run removes this addon, and leaves the others as they are
 	outlook *outlook // nil until a step needs it
 }
@@ -54,7 +69,7 @@ func (r *run) listed(addon string) bool {
 }
 
 func (r *run) check(ctx context.Context) error {
-	if _, err := r.lookAhead(ctx); err != nil {
+	if err := r.judgeChanges(ctx); err != nil {
 		return err
 	}
 	for _, name := range r.consent.Drop {
@@ -63,6 +78,13 @@ func (r *run) check(ctx context.Context) error {
 		}
 	}
 	return nil
+}
+
+func (r *run) reportHeld(context.Context) error {
+	if r.outlook == nil || len(r.outlook.held) == 0 {
+		return nil
+	}
+	return phase.Final(fmt.Errorf("the hosts need no more repair, but these addons are left as they are: %s\n%w", strings.Join(r.outlook.held, ", "), r.outlook.whyHeld))
 }
 
 func (r *run) install(a *addonsource.Source) phase.Phase {
@@ -77,7 +99,11 @@ func (r *run) install(a *addonsource.Source) phase.Phase {
 			if err != nil {
 				return false, err
 			}
-			return c.has(ctx, a)
+			if has, err := c.has(ctx, a); has || err != nil || !r.Established || phase.Ahead(ctx) {
+				return has, err
+			}
+			o, err := r.lookAhead(ctx)
+			return err == nil && o.installs[a.Name] == nil, err
 		},
 		Do: func(ctx context.Context) error {
 			ctx, cancel := context.WithTimeout(ctx, a.Patience())

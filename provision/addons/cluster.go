@@ -47,6 +47,8 @@ type record struct {
 	Hooks     []ref  `json:"hooks,omitempty"`   // of all versions; as with Helm, they outlast an upgrade
 	// Fields has the sum of ourFields for each of Objects, as the last apply left it.
 	Fields map[string]string `json:"fields,omitempty"`
+	// Replicas has what those of Objects stated at the last apply, even if an autoscaler had set others.
+	Replicas map[string]int64 `json:"replicas,omitempty"`
 
 	Release releaseRecord `json:"release,omitzero"`
 	Network bool          `json:"network,omitempty"` // it is spec.network.cni, not one of spec.addons

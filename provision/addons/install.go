@@ -41,6 +41,12 @@ func (c *cluster) complete(ctx context.Context, a *addonsource.Source) (bool, er
 			if o == nil && r.Objects[i].Kind != "Job" || o != nil && c.changedByHand(r, r.Objects[i], o) { // a Job may expire
 				return false, err
 			}
+			if o == nil {
+				continue
+			}
+			if lost, err := c.lostAutoscaler(ctx, r, r.Objects[i], o); lost || err != nil {
+				return false, err
+			}
 		}
 		return true, err
 	})
@@ -110,6 +116,7 @@ func (in *installation) install(ctx context.Context) error {
 				return err
 			}
 			in.record.rememberFields(live)
+			in.record.rememberReplicas(rendered.Objects)
 			in.record.Digest, in.record.Installed = in.addon.Digest, true
 			return in.save(ctx, in.addon.Name, in.record)
 		},

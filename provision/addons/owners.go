@@ -70,11 +70,6 @@ func byHand(e metav1.ManagedFieldsEntry) bool {
 	})
 }
 
-// autoscaled reports whether a controller has set an object's size.
-func autoscaled(live *unstructured.Unstructured) bool {
-	return slices.ContainsFunc(live.GetManagedFields(), func(e metav1.ManagedFieldsEntry) bool { return e.Subresource == "scale" && !byHand(e) })
-}
-
 // ourFields sums up which fields of an object ha-install manages. Whoever changes or deletes one takes it
 // out of them, so the sum shows that without a rendering.
 func ourFields(live *unstructured.Unstructured) string {

@@ -17,7 +17,7 @@ import (
 // withLeftovers returns the addons that the inventory lacks, or that no longer have some of their objects.
 func (r *run) withLeftovers(c *cluster) []string {
 	return slices.DeleteFunc(slices.Sorted(maps.Keys(c.records)), func(name string) bool {
-		return r.listed(name) && (len(c.records[name].Dropped) == 0 || r.only != "")
+		return r.listed(name) && (len(c.records[name].Dropped) == 0 || r.only != "") || r.outlook != nil && slices.Contains(r.outlook.held, name)
 	})
 }
 

@@ -114,6 +114,11 @@ func (c *cluster) firstUnhealthy(ctx context.Context, r record) string {
 		if r.Digest != "" && c.changedByHand(r, refs[i], o) {
 			return kube.ObjectName(o) + ": it was changed by hand, which the next apply undoes"
 		}
+		if lost, err := c.lostAutoscaler(ctx, r, refs[i], o); err != nil {
+			return notChecked(err)
+		} else if lost {
+			return kube.ObjectName(o) + ": its autoscaler is gone, so the next apply gives it the addon's replicas"
+		}
 		definition, err := w.definition(ctx, o)
 		if err != nil {
 			return notChecked(err)

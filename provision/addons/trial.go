@@ -34,7 +34,14 @@ func (in *installation) wanted(ctx context.Context, rendered addonsource.Rendere
 	})
 	live, err := in.liveObjects(ctx, refsTo(scalable))
 	for n, o := range live {
-		if o != nil && autoscaled(o) {
+		if o == nil {
+			continue
+		}
+		leaves, err := in.leavesReplicas(ctx, o, scalable[n], refsTo(objects))
+		if err != nil {
+			return nil, err
+		}
+		if leaves {
 			without := scalable[n].DeepCopy()
 			unstructured.RemoveNestedField(without.Object, "spec", "replicas")
 			objects[slices.Index(objects, scalable[n])] = without

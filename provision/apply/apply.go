@@ -12,7 +12,6 @@ import (
 	"github.com/ha-install/ha-install/provision/controlplane"
 	"github.com/ha-install/ha-install/provision/cordon"
 	"github.com/ha-install/ha-install/provision/endpoint"
-	"github.com/ha-install/ha-install/provision/inputs"
 	"github.com/ha-install/ha-install/provision/internal/look"
 	"github.com/ha-install/ha-install/provision/internal/rejoin"
 	"github.com/ha-install/ha-install/provision/kubeletcert"
@@ -40,12 +39,10 @@ func WorkflowWith(o Options) session.Workflow {
 	return session.Workflow{Verb: "apply", Open: func(ctx context.Context, s *session.Session) (session.Job, error) {
 		s.AllowDropouts()
 		k, err := node.Open(ctx, s)
-		if err == nil {
-			k.Addons, err = inputs.Addons(ctx, s)
-		}
 		if err != nil {
 			return session.Job{}, err
 		}
+		missing, err := readOptional(ctx, k)
 		first := &opening{Kit: k}
 		return session.Job{
 			Asks:         func(ctx context.Context, ih inventory.Host, q *look.Questions) { asks(ctx, k, ih, q) },
@@ -53,19 +50,22 @@ func WorkflowWith(o Options) session.Workflow {
 			Begin:        first.begin,
 			Safe:         func() bool { return len(bareMasters(k)) > 0 },
 			KeepsMasters: func() bool { return len(bareMasters(k)) == 0 },
-			Stages:       func() []phase.Stage { return ownStages(k, o) },
+			Stages:       func() []phase.Stage { return ownStages(k, o, missing) },
 			Inputs:       k.PlanInputs,
-		}, autobackup.CheckTimers(ctx, s)
+		}, err
 	}}
 }
 
-func ownStages(k *node.Kit, o Options) []phase.Stage {
+func ownStages(k *node.Kit, o Options, missing unavailable) []phase.Stage {
 	if limit := k.Admission().Limit; limit != nil {
-		return append(joinOnly(k, autobackup.Lacks{}), phase.One(notApplied(limit)))
+		return append(joinOnly(k, missing.lacks), phase.One(notApplied(limit)))
 	}
-	hooks := withAddons(k, o.Consent)
-	hooks.workloads = o.Workloads
-	return lookingAhead(k, Stages(k, hooks))
+	var hooks Hooks
+	if missing.addons == nil { // otherwise all addons would seem to be dropped
+		hooks = withAddons(k, o.Consent)
+	}
+	hooks.workloads, hooks.Lacks = o.Workloads, missing.lacks
+	return lookingAhead(k, append(Stages(k, hooks), missing.stages()...))
 }
 
 // slowPreflight is far more than a preflight takes, unless a host is overwhelmed by the look-ahead.
@@ -84,11 +84,11 @@ func lookingAhead(k *node.Kit, stages []phase.Stage) []phase.Stage {
 // withAddons is only for apply: a repair must neither wait for addons, nor remove any. They come
 // last, unless one of them may be the pod network.
 func withAddons(k *node.Kit, consent addons.Consent) Hooks {
-	consented, stages := addons.Steps(k, consent)
+	consented, stages, last := addons.StepsOfRun(k, consent, isApplied(k, k.Admission().Applied))
 	if k.Cluster.Spec.Network.CNI.Plugin == inventory.CNINone {
-		return Hooks{Checks: []phase.Check{consented}, BeforePods: stages}
+		return Hooks{Checks: []phase.Check{consented}, BeforePods: stages, Last: last}
 	}
-	return Hooks{Checks: []phase.Check{consented}, Last: stages}
+	return Hooks{Checks: []phase.Check{consented}, Last: append(stages, last...)}
 }
 
 // Hooks are the steps that a workflow adds to an install.

@@ -48,6 +48,7 @@ var kinds = map[string]kind{
 	"cronjobs":                        {"CronJob", "batch/v1", true},
 	"jobs":                            {"Job", "batch/v1", true},
 	"customresourcedefinitions":       {"CustomResourceDefinition", "apiextensions.k8s.io/v1", false},
+	"horizontalpodautoscalers":        {"HorizontalPodAutoscaler", "autoscaling/v2", true},
 	"databases":                       {"Database", "example.com/v1", true}, // a tenant's custom resource
 }
 
