@@ -90,7 +90,7 @@ func (f *adoptFlags) run(c *cobra.Command, args []string) error {
 	}
 	err = f.task.Run(c, args, approval.Task{Workflow: adopt.Workflow(backup), Cluster: cluster, Base: base, Unchanged: "every node is adopted already"})
 	if err == nil && f.task.Output == "text" && !f.task.PlanOnly() {
-		fmt.Fprintf(c.OutOrStdout(), "\nwhat the first apply would change:  ha-install plan %s\n", args[0])
+		fmt.Fprintf(c.OutOrStdout(), "\nwhat the first apply would change:  ha-install plan %s\n", cli.Path(args[0]))
 	}
 	return err
 }

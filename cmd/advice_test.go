@@ -96,7 +96,8 @@ func folded(n ast.Node) string {
 
 // mentions are texts that name a verb without advising to run it.
 var mentions = strings.NewReplacer("removed by ha-install remove (", "", "asked for by ha-install ", "", "ha-install version %s", "",
-	"all phases of ha-install ", "", "all that ha-install ", "", "not an ha-install inventory", "")
+	"all phases of ha-install ", "", "all that ha-install ", "", "not an ha-install inventory", "",
+	"--timeout %s", "--timeout 1s") // a computed time
 
 func TestCommandsInMessagesAreComplete(t *testing.T) {
 	set, tried := token.NewFileSet(), 0

@@ -78,7 +78,7 @@ Without a terminal it does not ask. --plan FILE runs a plan saved by
 			return err
 		}
 		if flags.Output == "text" {
-			fmt.Fprintf(c.OutOrStdout(), "\nkubeconfig:  ha-install kubeconfig %s\nstatus:      ha-install status %s\n", args[0], args[0])
+			fmt.Fprintf(c.OutOrStdout(), "\nkubeconfig:  ha-install kubeconfig %s\nstatus:      ha-install status %[1]s\n", cli.Path(args[0]))
 			fmt.Fprint(c.OutOrStdout(), productionLacks(cluster))
 		}
 		return nil

@@ -224,7 +224,7 @@ func (f *upgradeFlags) advice(cluster *inventory.Cluster, file string) string {
 	case f.reversible:
 		return fmt.Sprintf("\nthe masters run %s and emulate the old minor; other verbs need the old version in %s\n"+
 			"  to go on, with the new version:   ha-install upgrade finalize %s\n"+
-			"  to go back, with the old version: ha-install upgrade back %s\n", version, file, file, file)
+			"  to go back, with the old version: ha-install upgrade back %s\n", version, file, cli.Path(file), cli.Path(file))
 	case f.to == "":
 		return ""
 	case cluster.Spec.Software.Source == inventory.SourceBundle:

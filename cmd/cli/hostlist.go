@@ -41,7 +41,7 @@ func parseInventory(file string, data []byte) (*inventory.Cluster, []inventory.I
 	if format := hostlist.Recognize(data); format != "" {
 		return nil, nil, inventory.Join(inventory.Issue{
 			File: file, Line: 1, Column: 1, Message: fmt.Sprintf("this is %s, not an inventory of ha-install", format),
-			Hint: fmt.Sprintf("`ha-install init --from %s %s` writes one", file, nameBeside(file)),
+			Hint: fmt.Sprintf("`ha-install init --from %s %s` writes one", Path(file), nameBeside(file)),
 		})
 	}
 	return nil, warnings, err

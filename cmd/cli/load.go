@@ -143,7 +143,7 @@ func ReadInventory(c *cobra.Command, file string) ([]byte, error) {
 		if !slices.Contains([]string{".yaml", ".yml"}, filepath.Ext(file)) { // probably a host name
 			return nil, &exitcode.InvalidError{Err: fmt.Errorf("%w; want an inventory here: %s", err, c.UseLine())}
 		}
-		return nil, &exitcode.InvalidError{Err: fmt.Errorf("%w; `ha-install init %s` writes one to start from", err, file)}
+		return nil, &exitcode.InvalidError{Err: fmt.Errorf("%w; `ha-install init %s` writes one to start from", err, Path(file))}
 	}
 	return data, err
 }

@@ -78,6 +78,6 @@ func notApplied(limit *gatekeeper.Finding) phase.Phase {
 		Do: func(context.Context) error {
 			return fmt.Errorf("joined the masters, but applied nothing else\nwhy: %s\nrun: %s, then this command again", limit.Text, limit.Command)
 		},
-		Explain: phase.Explains(phase.Change{Kind: phase.ChangeRun, Name: "another command", Text: "this one ends here, with all masters; then " + limit.Command}),
+		Explain: phase.Explains(phase.Change{Kind: phase.ChangeRun, Name: "another command", Text: "this one ends here, with all masters; then " + limit.Command.String()}),
 	}
 }

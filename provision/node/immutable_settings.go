@@ -27,12 +27,17 @@ var ImmutableFields = []immutableField{
 // RequireImmutableSettings compares the immutable fields of two ClusterConfiguration documents. It
 // reports all differences in one error.
 func RequireImmutableSettings(running, wanted []byte) error {
-	differ, err := DifferentSettings(running, wanted, ImmutableFields)
+	differ, err := differences(running, wanted, ImmutableFields)
 	return cmp.Or(err, gatekeeper.Immutable(differ).OrNil())
 }
 
 // DifferentSettings says in which of the fields two ClusterConfigurations differ.
 func DifferentSettings(running, wanted []byte, fields []immutableField) (differ []string, err error) {
+	found, err := differences(running, wanted, fields)
+	return gatekeeper.Describe(found), err
+}
+
+func differences(running, wanted []byte, fields []immutableField) (differ []gatekeeper.Difference, err error) {
 	var r, w map[string]any
 	if err := yaml.Unmarshal(running, &r); err != nil {
 		return nil, fmt.Errorf("ConfigMap %s: %w", layout.KubeadmConfigMap, err)
@@ -46,7 +51,7 @@ func DifferentSettings(running, wanted []byte, fields []immutableField) (differ 
 			is = kubeadm.WithDefaultPort(is)
 		}
 		if is != want {
-			differ = append(differ, gatekeeper.Difference(f.inventory, is, want))
+			differ = append(differ, gatekeeper.Difference{Field: f.inventory, Is: is, Want: want})
 		}
 	}
 	return differ, nil

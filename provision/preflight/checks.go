@@ -139,7 +139,7 @@ func findingsFor(host, check string, verdicts []verdict) []Finding {
 	var findings []Finding
 	for _, v := range verdicts {
 		findings = append(findings, Finding{Host: host, Check: check,
-			Severity: v.Severity, Seen: v.Seen, Wanted: v.Wanted, Fix: v.Fix, packages: v.packages})
+			Severity: v.Severity, Seen: v.Seen, Wanted: v.Wanted, Fix: v.Fix, packages: v.packages, optional: v.optional})
 	}
 	return findings
 }

@@ -153,5 +153,5 @@ func ipv6LinkBetween(from, to checkedHost, all []checkedHost) linkprobe.Link {
 // although it may be only a warning there.
 func (f Finding) HindersIPv6(n inventory.IPv6Networks) bool {
 	about := f.Check == checkIPv6 || strings.HasPrefix(f.Seen, lossOverIPv6) || strings.Contains(f.Seen, n.PodCIDR) || strings.Contains(f.Seen, n.ServiceCIDR)
-	return about && f.Severity != OK && !f.Ignored && !strings.HasPrefix(f.Fix, "nothing needed")
+	return about && f.Severity != OK && !f.Ignored && !f.optional
 }

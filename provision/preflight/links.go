@@ -108,6 +108,9 @@ func decideLinks(all []checkedHost, links []linkprobe.Link, losses []linkprobe.L
 			if kind != linkprobe.Fragmented && kind != linkprobe.Small && (isNew(s.host.Name) || slices.ContainsFunc(to, isNew)) {
 				report = fail
 			}
+			if kind == linkprobe.Fragmented {
+				report = mention
+			}
 			check, seen, wanted, fix := describeLoss(kind, example, joinUpTo(to, 4))
 			if example.Address.Is6() {
 				seen = lossOverIPv6 + seen

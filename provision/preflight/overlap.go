@@ -44,7 +44,7 @@ func overlapWith(s checkedHost, cidr, field string) []verdict {
 	for _, r := range s.facts.Routes {
 		// A wider route is only a way out. A node of the cluster has routes to the other nodes' pods.
 		if r.Prefix.Bits() >= network.Bits() && r.Prefix.Overlaps(network) && !isPodLink(r.Interface) && (!pods || !s.ours()) {
-			return warn(fmt.Sprintf("the route to %s on %s is in %s", r.Prefix, r.Interface, cidr), wanted, "nothing needed if no machine is there; else "+fix)
+			return mention(fmt.Sprintf("the route to %s on %s is in %s", r.Prefix, r.Interface, cidr), wanted, "nothing needed if no machine is there; else "+fix)
 		}
 	}
 	return nil

@@ -55,6 +55,7 @@ type Finding struct {
 
 	unreached string // the hosts, with spaces between, if the finding is only that workers were not reached
 	packages  string // with spaces between, if apply installs them to fix the finding
+	optional  bool   // its fix may not be needed at all
 }
 
 // Report is everything that preflight found, in the inventory's order of

@@ -14,15 +14,25 @@ type verdict struct {
 	Severity          Severity
 	Seen, Wanted, Fix string
 	packages          string // see Finding
+	optional          bool   // see Finding
 }
 
 func ok(seen string, args ...any) []verdict {
 	return []verdict{{Severity: OK, Seen: fmt.Sprintf(seen, args...)}}
 }
 
-func warn(seen, wanted, fix string) []verdict { return []verdict{{Warning, seen, wanted, fix, ""}} }
+func warn(seen, wanted, fix string) []verdict {
+	return []verdict{{Warning, seen, wanted, fix, "", false}}
+}
 
-func fail(seen, wanted, fix string) []verdict { return []verdict{{Error, seen, wanted, fix, ""}} }
+// mention is a warning whose fix may not be needed at all.
+func mention(seen, wanted, fix string) []verdict {
+	return []verdict{{Warning, seen, wanted, fix, "", true}}
+}
+
+func fail(seen, wanted, fix string) []verdict {
+	return []verdict{{Error, seen, wanted, fix, "", false}}
+}
 
 // joinUpTo joins up to n items and says how many more there are.
 func joinUpTo(items []string, n int) string {

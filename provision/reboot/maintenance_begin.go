@@ -79,7 +79,7 @@ func (m *maintenance) leave(ctx context.Context) ([]phase.Stage, error) {
 		stop.Proofs = []phase.Check{balancer.OneVIPHolder(m.Kit)}
 	}
 	work.Checks = stop.MayBegin(m.Session)
-	next := m.Host.Name + " is out of service, and may be rebooted or powered off\nafterwards, run " + m.absence().Command()
+	next := m.Host.Name + " is out of service, and may be rebooted or powered off\nafterwards, run " + m.absence().Command().String()
 	return []phase.Stage{
 		phase.One(rehearse.Phase(m.Session, work)),
 		phase.One(m.recordAbsence()),

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"path"
-	"strings"
 	"time"
 
 	"github.com/ha-install/ha-install/inventory"
@@ -221,10 +220,11 @@ func (r *renewal) explainMaster(ctx context.Context, ih inventory.Host) ([]phase
 // explainRenewed names the certificates that are renewed.
 func explainRenewed(n hostRenewal) (changes []phase.Change) {
 	for _, c := range n.renew {
-		text := "renewed; it expires " + c.NotAfter.Format(time.RFC3339)
+		text := "renewed; it expires "
 		if c.State == certs.Expired {
-			text = strings.Replace(text, "expires", "has expired", 1)
+			text = "renewed; it has expired "
 		}
+		text += c.NotAfter.Format(time.RFC3339)
 		changes = append(changes, phase.Change{Kind: phase.ChangeCertificate, Name: c.File, Text: text, Withheld: phase.WithheldSecret})
 	}
 	return changes

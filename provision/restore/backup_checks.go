@@ -19,6 +19,7 @@ import (
 	"github.com/ha-install/ha-install/provision/backup"
 	"github.com/ha-install/ha-install/provision/failure"
 	"github.com/ha-install/ha-install/provision/host"
+	"github.com/ha-install/ha-install/provision/internal/advice"
 	"github.com/ha-install/ha-install/provision/internal/keyring"
 	"github.com/ha-install/ha-install/provision/layout"
 	"github.com/ha-install/ha-install/provision/phase"
@@ -201,8 +202,8 @@ func (r *InPlace) otherKeyError(masters []string, why, keyFile string) error {
 		e.Why = "their API servers run without --encryption-provider-config, and would never become ready on the restored data"
 		e.Run = "restore to new hosts, which get the backup's key; or use a backup without encryption"
 	} else if r.Source.Manifest.Keys != nil {
-		e.Run += fmt.Sprintf(". This prints them: age --decrypt --identity KEY %s | tar -xO %s",
-			filepath.Join(r.Source.Dir, backup.KeysFile), strings.TrimPrefix(templates.EncryptionConfigPath, "/"))
+		e.Run += ". This prints them: " + advice.New("age --decrypt --identity KEY %s | tar -xO %s",
+			filepath.Join(r.Source.Dir, backup.KeysFile), strings.TrimPrefix(templates.EncryptionConfigPath, "/")).String()
 		if len(r.Openers)+len(r.Expected.Openers) == 0 {
 			e.Run = "if ha-install has replaced that key, add --identity or --passphrase-file, so that it comes from the backup. Otherwise, " + e.Run
 		}

@@ -13,6 +13,7 @@ import (
 	"github.com/ha-install/ha-install/inventory"
 	"github.com/ha-install/ha-install/provision/backup"
 	"github.com/ha-install/ha-install/provision/copies"
+	"github.com/ha-install/ha-install/provision/internal/advice"
 	"github.com/ha-install/ha-install/provision/internal/parallel"
 	"github.com/ha-install/ha-install/provision/phase"
 	"github.com/ha-install/ha-install/provision/session"
@@ -139,7 +140,7 @@ func CopyBackup(ctx context.Context, s *session.Session, dir string, o CopyOptio
 	}
 	made, failed := SendTo(ctx, e, places, tell)
 	if failed != nil {
-		failed.Run = fmt.Sprintf("ha-install backup copy INVENTORY %s (with the same --copy-to, if any) after fixing the cause", filepath.Base(dir))
+		failed.Run = advice.New("ha-install backup copy INVENTORY %s", filepath.Base(dir)).String() + " (with the same --copy-to, if any) after fixing the cause"
 		if errors.Is(failed, copies.ErrNameTaken) {
 			failed.Run = "ha-install backup create INVENTORY (with the same --copy-to, if any): a backup is named after its second, so a new one gets another name"
 		}

@@ -10,6 +10,8 @@ import (
 
 	"golang.org/x/crypto/ssh"
 	"golang.org/x/crypto/ssh/agent"
+
+	"github.com/ha-install/ha-install/provision/internal/advice"
 )
 
 // identities are the keys to offer to a host, in order, and the keys that were skipped. An
@@ -105,7 +107,7 @@ func (ids *identities) addFile(f Identity, held *[]ssh.Signer) error {
 			ids.add(s, f.Path+" (agent)")
 			return nil
 		}
-		ids.skipped = append(ids.skipped, fmt.Sprintf("%s (it has a passphrase: add it to the agent with `ssh-add %s`)", f.Path, f.Path))
+		ids.skipped = append(ids.skipped, fmt.Sprintf("%s (it has a passphrase: add it to the agent with `%s`)", f.Path, advice.New("ssh-add %s", f.Path)))
 		return nil
 	case err != nil && f.Required:
 		return fmt.Errorf("%s: %w", f.Path, err)

@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"github.com/ha-install/ha-install/inventory"
+	"github.com/ha-install/ha-install/provision/internal/advice"
 	"github.com/ha-install/ha-install/provision/internal/hostio"
 	"github.com/ha-install/ha-install/provision/layout"
 )
@@ -46,10 +47,7 @@ func (e *EndpointChange) progress() int {
 
 // NextCommand returns the command that takes the change further.
 func (e *EndpointChange) NextCommand() string {
-	if e.Stage == EndpointMoving {
-		return "ha-install migrate endpoint INVENTORY"
-	}
-	return "ha-install migrate endpoint --finish INVENTORY"
+	return advice.MigrateEndpoint(e.Stage != EndpointMoving).String()
 }
 
 // ReadEndpointChange returns a master's record, or nil if it has none.

@@ -12,6 +12,7 @@ import (
 	"github.com/ha-install/ha-install/provision/backup"
 	"github.com/ha-install/ha-install/provision/failure"
 	"github.com/ha-install/ha-install/provision/host"
+	"github.com/ha-install/ha-install/provision/internal/advice"
 	"github.com/ha-install/ha-install/provision/internal/hostio"
 	"github.com/ha-install/ha-install/provision/layout"
 	"github.com/ha-install/ha-install/provision/quorum"
@@ -94,14 +95,15 @@ func (n RestoreNote) Includes(ih inventory.Host) bool {
 
 // ResumeCommand returns the command that finishes the note's restore.
 func (n RestoreNote) ResumeCommand() string {
+	command := advice.Resume(n.Verb, n.From).String()
 	if n.Verb == "recover" {
-		return "ha-install recover INVENTORY, which resumes it"
+		return command + ", which resumes it"
 	}
 	with := ""
 	if n.NewHosts {
 		with = ", with the same --identity or --passphrase-file"
 	}
-	text := "ha-install restore INVENTORY --from " + n.From + with + ", which resumes it"
+	text := command + with + ", which resumes it"
 	if !n.NewHosts {
 		text += "; if a master was lost since: ha-install recover INVENTORY; to abandon the restore: ha-install recover --way bring-back INVENTORY"
 	}

@@ -5,6 +5,13 @@ import (
 	"testing"
 )
 
+func TestTheBackupOfAResumeIsQuoted(t *testing.T) {
+	n := RestoreNote{Verb: "restore", From: "before upgrade, it's/lab/NAME"}
+	if got, want := n.ResumeCommand(), `--from 'before upgrade, it'\''s/lab/NAME', which`; !strings.Contains(got, want) {
+		t.Errorf("got %s, want %s", got, want)
+	}
+}
+
 func TestResumeCommand(t *testing.T) {
 	t.Parallel()
 	for want, n := range map[string]RestoreNote{

@@ -1,103 +1,19 @@
 package status
 
 import (
+	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"strings"
-	"time"
 
 	"github.com/ha-install/ha-install/inventory"
 	"github.com/ha-install/ha-install/provision/haproxy"
+	"github.com/ha-install/ha-install/provision/internal/advice"
 	"github.com/ha-install/ha-install/provision/internal/gatekeeper"
 	"github.com/ha-install/ha-install/provision/kube"
 	"github.com/ha-install/ha-install/provision/quorum"
 )
-
-// Cause is a fault that explains problems, with what to do about it.
-type Cause struct {
-	Kind      string `json:"kind"` // a fixed word, such as "disk-full"
-	Host      string `json:"host,omitempty"`
-	Component string `json:"component,omitempty"`
-	Text      string `json:"text"`
-	LastWords string `json:"lastWords,omitempty"` // from the component's log
-	// Command is a line for a shell. INVENTORY stands for the inventory's path; see WithInventory.
-	Command string `json:"command"`
-	RunOn   string `json:"runOn,omitempty"` // the host on which root runs Command; "" for this machine
-	// Fixes is false if Command only shows more. Note then says what to do.
-	Fixes bool   `json:"fixes"`
-	Note  string `json:"note,omitempty"`
-
-	vague bool // another cause may explain it
-}
-
-// WithInventory returns the status with the inventory's path in the commands of its causes.
-func (st Status) WithInventory(path string) Status {
-	if path == "-" { // standard input cannot be read again
-		return st
-	}
-	with := strings.NewReplacer(" INVENTORY", " "+shellWord(path))
-	st.Causes, st.Unfinished = slices.Clone(st.Causes), slices.Clone(st.Unfinished)
-	for i := range st.Unfinished {
-		st.Unfinished[i].Command = with.Replace(st.Unfinished[i].Command)
-	}
-	for i := range st.Causes {
-		c := &st.Causes[i]
-		if c.Note = with.Replace(c.Note); strings.HasPrefix(c.Command, "ha-install ") {
-			c.Command = with.Replace(c.Command)
-		}
-	}
-	return st
-}
-
-const (
-	applyCommand     = "ha-install apply INVENTORY"
-	statusCommand    = "ha-install status INVENTORY"
-	patientCommand   = "ha-install status --timeout 30s INVENTORY"
-	preflightCommand = "ha-install preflight INVENTORY"
-)
-
-// fixedBy gives the cause a command for this machine that fixes it.
-func (c Cause) fixedBy(command string) Cause {
-	c.Command, c.Fixes = command, true
-	return c
-}
-
-// shownBy gives the cause a command that shows more, and says what to do.
-func (c Cause) shownBy(command, note string) Cause {
-	c.Command, c.Note = command, note
-	return c
-}
-
-// onHost makes the command one for the cause's host.
-func (c Cause) onHost() Cause {
-	c.RunOn = c.Host
-	return c
-}
-
-func (c Cause) noting(note string) Cause {
-	c.Note = note
-	return c
-}
-
-func (c Cause) uncertain() Cause {
-	c.vague = true
-	return c
-}
-
-func (c Cause) needingTime() Cause {
-	return c.shownBy(patientCommand, "A slow link or a busy host needs more time.")
-}
-
-// withLongerTimeout advises more time than the limit that was too short.
-func withLongerTimeout(causes []Cause, limit time.Duration) []Cause {
-	longer := max(30*time.Second, 2*limit).Round(time.Second)
-	for i := range causes {
-		if causes[i].Command == patientCommand {
-			causes[i].Command = strings.Replace(patientCommand, "30s", longer.String(), 1)
-		}
-	}
-	return causes
-}
 
 // causes explains the problems, the likeliest first. Whatever stands earlier can bring about
 // what stands later, but not the other way round.
@@ -138,7 +54,7 @@ func (c *evaluation) accessCauses() []Cause {
 		return nil
 	}
 	return []Cause{Cause{Kind: "locked-out", Host: c.st.Hosts[i].Name, Text: gatekeeper.LockedOutText}.
-		fixedBy(gatekeeper.LockedOutCommand).onHost().noting(gatekeeper.LockedOutNote)}
+		fixedBy(advice.New(gatekeeper.LockedOutCommand)).onHost().noting(gatekeeper.LockedOutNote)}
 }
 
 // needThreeMasters are the interrupted operations that cannot go on with two.
@@ -148,7 +64,7 @@ var needThreeMasters = []gatekeeper.State{gatekeeper.Upgrade, gatekeeper.CAFinis
 func (c *evaluation) masterCauses() (all []Cause) {
 	for _, r := range c.st.Running {
 		all = append(all, Cause{Kind: "operation-running", Text: "an operation is running: " + r.Holder.String()}.
-			shownBy("ha-install history INVENTORY", "Wait until it ends. It may have stopped components on purpose."))
+			shownBy(advice.New("ha-install history INVENTORY"), "Wait until it ends. It may have stopped components on purpose."))
 	}
 	masters := slices.Concat(c.memberCauses(), lostFirst(c.hostCauses(inventory.RoleControlPlane)))
 	switch {
@@ -164,8 +80,8 @@ func (c *evaluation) masterCauses() (all []Cause) {
 
 // rebootLast puts what apply repairs before an interrupted reboot, whose gates would stop at it.
 func rebootLast(causes []Cause) []Cause {
-	at := slices.IndexFunc(causes, func(c Cause) bool { return strings.HasPrefix(c.Command, "ha-install reboot INVENTORY") })
-	if at < 0 || !slices.ContainsFunc(causes, func(c Cause) bool { return c.Command == applyCommand && !c.vague }) {
+	at := slices.IndexFunc(causes, func(c Cause) bool { return c.command.Like(advice.Reboot()) })
+	if at < 0 || !slices.ContainsFunc(causes, func(c Cause) bool { return c.command == applyCommand && !c.vague }) {
 		return causes
 	}
 	return slices.Concat(causes[:at], causes[at+1:], causes[at:at+1])
@@ -202,7 +118,7 @@ func (c *evaluation) memberCauses() (all []Cause) {
 	v := c.st.Quorum
 	if c.hasAlarm(quorum.KindNoSpace) {
 		all = append(all, Cause{Kind: "etcd-quota", Component: "etcd", Text: "etcd's database has reached its quota, so the cluster accepts no writes"}.
-			fixedBy("ha-install etcd alarms disarm INVENTORY"))
+			fixedBy(advice.New("ha-install etcd alarms disarm INVENTORY")))
 	}
 	for _, m := range v.Members {
 		cause := Cause{Host: m.Host, Component: "etcd"}
@@ -211,20 +127,26 @@ func (c *evaluation) memberCauses() (all []Cause) {
 		case m.MovedTo != "" && slices.ContainsFunc(c.st.Hosts, func(h HostStatus) bool { return h.Name == m.Name && (h.SSH != OK || h.isBare()) }) && !m.Healthy: // the host's own cause leads on
 		case m.Ghost:
 			cause.Kind, cause.Text = "member-unlisted", m.GhostText()
-			note := "Add its host to the inventory. To drop the host, then run: ha-install remove INVENTORY HOST"
-			if m.MovedTo != "" {
-				note = "To fix it, " + m.MovedRemedy() + "."
-			}
-			all = append(all, cause.shownBy("ha-install etcd members INVENTORY", note))
+			all = append(all, cause.running(advice.New("ha-install etcd members INVENTORY")).advising(ghostAdvice(m)))
 		case m.Host != "" && (corrupt || m.State == quorum.MemberDiverged) && v.State != quorum.Split:
 			cause.Kind, cause.Text = "member-diverged", m.Host+": etcd's data differs from that of the other members"
-			all = append(all, cause.fixedBy("ha-install replace INVENTORY "+m.Host).noting("Stop its etcd first."))
+			all = append(all, cause.fixedBy(advice.Replace(m.Host)).noting("Stop its etcd first."))
 		}
 	}
 	if v.State == quorum.Split {
 		all = append(all, c.splitCause())
 	}
 	return all
+}
+
+func ghostAdvice(m quorum.Member) advice.Text {
+	switch {
+	case m.MovedTo == "":
+		return advice.Say("Add its host to the inventory. To drop the host, then run: ").Run(advice.New("ha-install remove INVENTORY HOST"))
+	case m.Healthy:
+		return advice.Say("To fix it, " + m.MovedRemedy() + ".")
+	}
+	return advice.Say("To fix it, give the host its old address again, with a DHCP reservation, or run ").Run(addressesCommand).Say(".")
 }
 
 // redundancyCauses explain a cluster that is degraded although all its members work.
@@ -247,9 +169,9 @@ func (c *evaluation) splitCause() Cause {
 		}
 	}
 	if rebuilt && missed {
-		return cause.fixedBy("ha-install recover INVENTORY").noting("Control plane nodes have come back with their data from before a recovery. recover cleans and joins them.")
+		return cause.fixedBy(recoverCommand).noting("Control plane nodes have come back with their data from before a recovery. recover cleans and joins them.")
 	}
-	return cause.shownBy("ha-install recover --plan INVENTORY", "If control plane nodes came back after a recovery, run recover again. Otherwise replace the member that differs.")
+	return cause.shownBy(planRecoverCommand, "If control plane nodes came back after a recovery, run recover again. Otherwise replace the member that differs.")
 }
 
 func (c *evaluation) hasAlarm(kind string) bool {
@@ -272,10 +194,10 @@ func (c *evaluation) nodeCauses() (all []Cause) {
 		if h.KubeProxy != "" && h.KubeProxy != OK {
 			proxy := cause("pod-network", "its kube-proxy does not run, so Services no longer follow their pods there: "+h.KubeProxy)
 			proxy.Component = kube.KubeProxy
-			all = append(all, proxy.shownBy("kubectl -n kube-system logs daemonset/kube-proxy --all-pods --tail 10", "If its DaemonSet or its ConfigMap was edited, undo that.").uncertain())
+			all = append(all, proxy.shownBy(advice.New("kubectl -n kube-system logs daemonset/kube-proxy --all-pods --tail 10"), "If its DaemonSet or its ConfigMap was edited, undo that.").uncertain())
 		}
 		for _, cond := range h.Conditions {
-			all = append(all, cause("node-pressure", "its Node has "+cond.String()).shownBy("kubectl describe node "+h.Name, conditionAdvice[cond.Type]))
+			all = append(all, cause("node-pressure", "its Node has "+cond.String()).shownBy(advice.New("kubectl describe node %s", h.Name), conditionAdvice[cond.Type]))
 		}
 	}
 	return all
@@ -320,10 +242,10 @@ func (c *evaluation) ipv6VIPCauses() (all []Cause) {
 		case h.HoldsIPv6VIP == nil || *h.HoldsIPv6VIP == h.HoldsVIP:
 		case h.HoldsVIP:
 			cause.Text = h.Name + " holds the VIP, but not the ipv6VIP"
-			all = append(all, cause.fixedBy("ha-install apply INVENTORY"))
+			all = append(all, cause.fixedBy(applyCommand))
 		default:
 			cause.Text = h.Name + " holds the ipv6VIP, but not the VIP"
-			all = append(all, cause.shownBy("ip -6 address", "Remove that address there. Only keepalived may set it.").onHost())
+			all = append(all, cause.shownBy(advice.New("ip -6 address"), "Remove that address there. Only keepalived may set it.").onHost())
 		}
 	}
 	return all
@@ -376,12 +298,11 @@ func (c *evaluation) backendCauses(h HostStatus) []Cause {
 
 // uncheckedCauses blames the time limit, if a host that answers has left a check unanswered.
 func (c *evaluation) uncheckedCauses() []Cause {
-	late := c.st.extensions.err != nil && statusText(c.st.extensions.err) == noAnswerInTime
+	late := errors.Is(c.st.extensions.err, context.DeadlineExceeded)
 	for _, h := range c.st.Hosts {
-		late = late || h.SSH == OK && slices.ContainsFunc(h.Unchecked, func(s string) bool { return strings.HasSuffix(s, noAnswerInTime) })
-		late = late || h.SSH == OK && slices.ContainsFunc(c.st.Quorum.Members, func(m quorum.Member) bool {
-			return m.Host == h.Name && m.HostDown && strings.Contains(m.Why, "ssh: timeout")
-		})
+		late = late || h.SSH == OK && h.late
+		m, _ := c.st.member(h.Name)
+		late = late || h.SSH == OK && m.HostDown && !m.Healthy && !h.forbidsTunnels()
 	}
 	if !late {
 		return nil

@@ -75,10 +75,10 @@ func TestTheFirstCause(t *testing.T) {
 		{"a run may have stopped the kubelet", faults{down(1, diagnose.Kubelet, ""), func(st *Status) { st.Running = []Running{{Holder: host.Holder{Command: "upgrade"}}} }},
 			"operation-running : see ha-install history", 2},
 		{"so may an interrupted restore", faults{down(1, diagnose.Kubelet, ""), func(st *Status) {
-			note := gatekeeper.Host{Note: &state.RestoreNote{Verb: "restore", From: "b"}}
+			note := gatekeeper.Host{Note: &state.RestoreNote{Verb: "restore", From: "a, INVENTORY/b"}}
 			st.found = gatekeeper.Find(clusters.Prod(), gatekeeper.Reading{Hosts: map[string]gatekeeper.Host{"cp-1": note}})
 		}},
-			"operation-unfinished : run ha-install restore 'my prod.yaml' --from b", 2},
+			"operation-unfinished : run ha-install restore 'my prod.yaml' --from 'a, INVENTORY/b'", 2},
 		{"a host that is off is not replaced on a guess", faults{func(st *Status) { st.Hosts[1].SSH = "timeout" }}, "host-unreachable cp-2: see ha-install preflight", 1},
 		{"Nodes that are not ready do not hide the endpoint", faults{func(st *Status) {
 			st.Endpoint.Err, st.Hosts[worker-1].Kubelet, st.Hosts[worker-1].Node = "refused", OK, "not ready: no status"
@@ -96,7 +96,7 @@ func TestTheFirstCause(t *testing.T) {
 		{"the ipv6VIP without the VIP", faults{func(st *Status) { st.Hosts[1].HoldsIPv6VIP = new(true) }}, "ipv6-vip cp-2: see on cp-2 ip -6 address", 1},
 		{"a clock", faults{func(st *Status) { st.Hosts[1].Clock.Offset = 2 * 3600e9 }}, "clock cp-2: run on cp-2 timedatectl set-ntp true", 1},
 		{"a read-only disk", faults{func(st *Status) { st.Hosts[1].Disks = []Disk{{Path: "/var/lib/etcd", ReadOnly: true}} }}, "disk-read-only cp-2: see on cp-2 journalctl", 1},
-		{"a check that timed out", faults{func(st *Status) { st.Hosts[1].Unchecked = []string{"its static pods: " + noAnswerInTime} }}, "unchecked : see ha-install status --timeout", 1},
+		{"a check that timed out", faults{func(st *Status) { st.Hosts[1].Unchecked, st.Hosts[1].late = []string{"its static pods"}, true }}, "unchecked : see ha-install status --timeout", 1},
 	} {
 		st := healthyStatus(func(st *Status) {
 			for _, h := range st.Hosts {

@@ -17,6 +17,7 @@ import (
 
 	"github.com/ha-install/ha-install/provision/certs"
 	"github.com/ha-install/ha-install/provision/host"
+	"github.com/ha-install/ha-install/provision/internal/advice"
 	"github.com/ha-install/ha-install/provision/internal/diagnose"
 	"github.com/ha-install/ha-install/provision/kubehost"
 	"github.com/ha-install/ha-install/provision/pki"
@@ -139,7 +140,7 @@ func (d damage) renewable() bool {
 
 func (d damage) withRemedy() string {
 	if d.renewable() {
-		return d.text + renewRemedy
+		return d.text + ": run " + renewCommand.String()
 	}
 	return d.text + ": copy it from another control plane node"
 }
@@ -173,11 +174,12 @@ func (d hostDiagnosis) damageCauses() (all []Cause) {
 		switch {
 		case !found.needed && !d.hidesHealth(found.file):
 		case found.file == certs.KubeletServer:
-			all = append(all, cause.fixedBy(certs.NewKubeletServer).onHost().noting("The kubelet then makes a new one, and "+applyCommand+" signs it."))
+			all = append(all, cause.fixedBy(advice.New(certs.NewKubeletServer)).onHost().
+				advising(advice.Say("The kubelet then makes a new one, and ").Run(applyCommand).Say(" signs it.")))
 		case found.renewable():
 			all = append(all, cause.fixedBy(renewCommand))
 		default:
-			all = append(all, cause.shownBy("ls -lR "+kubehost.PKIDir, "Copy that file from a healthy control plane node.").onHost())
+			all = append(all, cause.shownBy(advice.New("ls -lR %s", kubehost.PKIDir), "Copy that file from a healthy control plane node.").onHost())
 		}
 	}
 	return all

@@ -12,6 +12,7 @@ type evaluation struct {
 	problems []string
 	warnings []string
 	crossed  []quorum.Crossing
+	expiring []HostStatus // whose first certificate is a problem
 }
 
 func (c *evaluation) problem(format string, args ...any) {

@@ -74,7 +74,7 @@ func expiredCertificatesError(expired []expiredCertificates, away []inventory.Ho
 
 // renewAdvice says how to get new certificates while the hosts in away are unreachable.
 func renewAdvice(away []inventory.Host) string {
-	run := renewCommand
+	run := renewCommand.String()
 	if len(away) > 0 {
 		run += ", with --lost " + strings.Join(inventory.HostNames(away), ",") + " if they stay unreachable"
 	}

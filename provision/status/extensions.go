@@ -3,10 +3,11 @@ package status
 import (
 	"context"
 	"errors"
-	"strings"
+	"slices"
 	"sync"
 
 	"github.com/ha-install/ha-install/provision/internal/admission"
+	"github.com/ha-install/ha-install/provision/internal/advice"
 	"github.com/ha-install/ha-install/provision/kube"
 )
 
@@ -44,23 +45,26 @@ func (c *evaluation) extensions() {
 
 // extensionCauses has one cause for each command. A configuration often holds many webhooks.
 func (c *evaluation) extensionCauses() (all []Cause) {
-	seen := map[string]bool{}
-	add := func(kind, text, command string) {
-		if seen[command] {
-			return
+	add := func(kind string, dead extension) {
+		command, removes := dead.Advice()
+		cause := Cause{Kind: kind, Text: dead.String(), Fixes: removes}.shownBy(command, "Start the pods behind that Service.")
+		if removes {
+			cause = cause.noting("The command removes what an uninstalled program left behind. If you still need the program, install it again instead.")
 		}
-		seen[command] = true
-		cause := Cause{Kind: kind, Text: text, Command: command, Fixes: strings.HasPrefix(command, "kubectl delete "), Note: "Start the pods behind that Service."}
-		if cause.Fixes {
-			cause.Note = "The command removes what an uninstalled program left behind. If you still need the program, install it again instead."
+		if !slices.ContainsFunc(all, func(known Cause) bool { return known.command == command }) {
+			all = append(all, cause)
 		}
-		all = append(all, cause)
 	}
 	for _, w := range c.st.extensions.webhooks {
-		add("webhook-dead", w.String(), w.Fix())
+		add("webhook-dead", w)
 	}
 	for _, a := range c.st.extensions.apis {
-		add("api-unavailable", a.String(), a.Fix())
+		add("api-unavailable", a)
 	}
 	return all
+}
+
+type extension interface {
+	String() string
+	Advice() (_ advice.Command, removes bool)
 }

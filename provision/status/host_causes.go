@@ -13,19 +13,12 @@ import (
 
 	"github.com/ha-install/ha-install/inventory"
 	"github.com/ha-install/ha-install/provision/host"
+	"github.com/ha-install/ha-install/provision/internal/advice"
 	"github.com/ha-install/ha-install/provision/internal/diagnose"
-	"github.com/ha-install/ha-install/provision/internal/gatekeeper"
 	"github.com/ha-install/ha-install/provision/kubehost"
 	"github.com/ha-install/ha-install/provision/layout"
 	"github.com/ha-install/ha-install/provision/quorum"
 )
-
-const (
-	renewCommand    = "ha-install certs renew INVENTORY"
-	renewAllCommand = "ha-install certs renew --all INVENTORY"
-)
-
-func shellWord(s string) string { return host.Quote([]string{s}) }
 
 func (c *evaluation) hostCauses(role inventory.Role) (all []Cause) {
 	for _, h := range c.st.Hosts {
@@ -55,22 +48,22 @@ func (d hostDiagnosis) causes() []Cause {
 		return []Cause{d.bare()}
 	}
 	if d.h.APIServer != OK && d.missedRollback() {
-		return []Cause{d.cause("rollback-missed", "it was away when an interrupted "+d.h.files.Note.Verb+" was rolled back").fixedBy("ha-install recover INVENTORY")}
+		return []Cause{d.cause("rollback-missed", "it was away when an interrupted "+d.h.files.Note.Verb+" was rolled back").fixedBy(recoverCommand)}
 	}
 	if was := d.h.nodeFacts.otherAddress; was != "" {
 		if d.h.files.NoNode && d.h.Role == inventory.RoleWorker { // it has no files that could move
 			return []Cause{d.cause("not-installed", "it has lost its files, and its Node still has the address "+was).fixedBy(applyCommand)}
 		}
-		return []Cause{d.cause(string(diagnose.AddressGone), "its Node has the address "+was+", and the inventory says "+d.h.address).fixedBy(gatekeeper.AddressesCommand)}
+		return []Cause{d.cause(string(diagnose.AddressGone), "its Node has the address "+was+", and the inventory says "+d.h.address).fixedBy(addressesCommand)}
 	}
-	if strings.Contains(d.h.Kubelet+d.h.APIServer, host.TunnelsForbidden) {
+	if d.h.forbidsTunnels() {
 		return []Cause{d.tunnelsForbidden()}
 	}
 	var sure, vague []Cause
 	for _, cause := range slices.Concat(d.damageCauses(), d.certificateCauses(), d.strayCauses(), d.componentCauses(), d.diskCauses(), d.clockCauses()) {
 		if cause.vague {
 			vague = append(vague, cause)
-		} else if !slices.ContainsFunc(sure, func(known Cause) bool { return known.Command == cause.Command }) {
+		} else if !slices.ContainsFunc(sure, func(known Cause) bool { return known.command == cause.command }) {
 			sure = append(sure, cause)
 		}
 	}
@@ -98,30 +91,27 @@ func (d hostDiagnosis) bare() Cause {
 		return d.rebuildMember(d.cause("data-missing", "it has lost its files, as after a reinstall, but etcd still counts it as a member"))
 	}
 	if !d.st.Quorum.State.HasQuorum() && slices.ContainsFunc(d.st.Hosts, func(h HostStatus) bool { return h.files.Marker.Established && !h.isBare() }) {
-		return d.cause("not-installed", "it has no files of the cluster, and cannot join without quorum").fixedBy("ha-install recover INVENTORY")
+		return d.cause("not-installed", "it has no files of the cluster, and cannot join without quorum").fixedBy(recoverCommand)
 	}
 	return d.cause("not-installed", "it has not joined the cluster").fixedBy(applyCommand)
 }
 
-func (d hostDiagnosis) tunnelsForbidden() Cause {
-	return d.cause("tunnels-forbidden", host.TunnelsForbidden+", so its components could not be checked").
-		shownBy("sshd -T | grep -E 'forwarding|permitopen'", "They may all work. To check them, "+host.TunnelRemedy+".").onHost()
+func (h HostStatus) forbidsTunnels() bool {
+	return strings.Contains(h.Kubelet+h.APIServer, host.TunnelsForbidden)
 }
 
-// refusals returns the host's crossed thresholds of one sort that are problems.
-func (d hostDiagnosis) refusals(what string) []quorum.Crossing {
-	return slices.DeleteFunc(slices.Clone(d.crossed), func(x quorum.Crossing) bool {
-		return x.Subject != d.h.Name || !x.Refuses || !strings.HasPrefix(x.What, what)
-	})
+func (d hostDiagnosis) tunnelsForbidden() Cause {
+	return d.cause("tunnels-forbidden", host.TunnelsForbidden+", so its components could not be checked").
+		shownBy(advice.New("sshd -T | grep -E 'forwarding|permitopen'"), "They may all work. To check them, "+host.TunnelRemedy+".").onHost()
 }
 
 func (d hostDiagnosis) certificateCauses() (all []Cause) {
-	for _, x := range d.refusals("certificate ") {
-		cause := Cause{Kind: string(diagnose.CertificateExpired), Host: d.h.Name, Text: strings.TrimSuffix(x.Text, renewRemedy)}
-		if renewable(x.What) {
+	if slices.ContainsFunc(d.expiring, func(h HostStatus) bool { return h.Name == d.h.Name }) {
+		cause := Cause{Kind: string(diagnose.CertificateExpired), Host: d.h.Name, Text: expiryText(d.h, d.st.At)}
+		if renewable(d.h.Expires.File) {
 			all = append(all, cause.fixedBy(renewCommand))
 		} else {
-			all = append(all, cause.shownBy("ha-install certs check INVENTORY", "A CA cannot be renewed. Replace the CA set."))
+			all = append(all, cause.shownBy(advice.New("ha-install certs check INVENTORY"), "A CA cannot be renewed. Replace the CA set."))
 		}
 	}
 	if d.st.hasSymptoms(d.h) { // without them the cluster may be using CAs that we do not know of
@@ -156,35 +146,34 @@ func foreignCertificate(files map[string][]byte) (file, ca string) {
 func (d hostDiagnosis) strayCauses() (all []Cause) {
 	for _, file := range d.h.StrayManifests {
 		all = append(all, d.cause("stray-manifest", file+" defines a static pod a second time, and the kubelet may run it instead").
-			fixedBy("mv --backup=numbered "+shellWord(file)+" "+path.Dir(kubehost.ManifestDir)+"/").onHost())
+			fixedBy(advice.New("mv --backup=numbered %s %s", file, path.Dir(kubehost.ManifestDir)+"/")).onHost())
 	}
 	return all
 }
 
 func (d hostDiagnosis) diskCauses() (all []Cause) {
 	for _, disk := range d.h.Disks {
-		at := shellWord(disk.Path)
 		switch {
 		case disk.ReadOnly:
 			all = append(all, d.cause("disk-read-only", "the file system of "+disk.Path+" is read-only").
-				shownBy("journalctl -k -p warning", "The kernel does that after an error of the disk. Check the disk, and reboot the host.").onHost())
+				shownBy(advice.New("journalctl -k -p warning"), "The kernel does that after an error of the disk. Check the disk, and reboot the host.").onHost())
 		case disk.Used >= diskRefuse:
 			all = append(all, d.cause(string(diagnose.DiskFull), diskText(disk)).
-				shownBy("du -xah "+at+" | sort -h | tail", "Free space there, or enlarge the file system.").onHost())
+				shownBy(advice.New("du -xah %s | sort -h | tail", disk.Path), "Free space there, or enlarge the file system.").onHost())
 		case disk.InodesUsed >= diskRefuse:
 			all = append(all, d.cause(string(diagnose.DiskFull), inodesText(disk)).
-				shownBy("du -x --inodes "+at+" | sort -n | tail", "Delete files there.").onHost())
+				shownBy(advice.New("du -x --inodes %s | sort -n | tail", disk.Path), "Delete files there.").onHost())
 		}
 	}
 	return all
 }
 
 func (d hostDiagnosis) clockCauses() []Cause {
-	if len(d.refusals("clock ")) == 0 {
+	if !slices.ContainsFunc(d.crossed, func(x quorum.Crossing) bool { return x.Subject == d.h.Name && x.What == clockOffset && x.Refuses }) {
 		return nil
 	}
 	return []Cause{d.cause(string(diagnose.Clock), fmt.Sprintf("its clock is %s from this machine's", d.h.Clock)).
-		fixedBy("timedatectl set-ntp true").onHost().noting("The host needs a time service, such as systemd-timesyncd or chrony.")}
+		fixedBy(advice.New("timedatectl set-ntp true")).onHost().noting("The host needs a time service, such as systemd-timesyncd or chrony.")}
 }
 
 // componentCauses explains each component that has a symptom.
@@ -225,7 +214,7 @@ func (d hostDiagnosis) explain(component diagnose.Component, symptom string) (Ca
 	case !f.Running && !component.IsPod():
 		return d.stopped(component), true
 	case !f.Running:
-		return d.cause("stopped", f.What()).shownBy(diagnose.Kubelet.Log(), "The kubelet should start it within a minute. Its log says why it does not.").onHost().uncertain(), true
+		return d.cause("stopped", f.What()).shownBy(diagnose.Kubelet.LogCommand(), "The kubelet should start it within a minute. Its log says why it does not.").onHost().uncertain(), true
 	}
 	return d.silent(f, symptom)
 }
@@ -240,7 +229,7 @@ func (d hostDiagnosis) stopped(unit diagnose.Component) Cause {
 	if unit == diagnose.Keepalived || unit == diagnose.Kubelet && (d.h.Node == nodeMissing || d.h.files.NoNode) {
 		return cause.fixedBy(applyCommand)
 	}
-	return cause.fixedBy("systemctl enable --now " + string(unit)).onHost()
+	return cause.fixedBy(advice.New("systemctl enable --now %s", string(unit))).onHost()
 }
 
 func (d hostDiagnosis) notInstalled(f diagnose.Finding) Cause {
@@ -261,7 +250,7 @@ func (d hostDiagnosis) silent(f diagnose.Finding, symptom string) (Cause, bool) 
 	case f.Component == diagnose.Kubelet && d.h.nodeFacts.lacksNetwork:
 		return d.cause("pod-network", "its Node has no pod network").fixedBy(applyCommand).uncertain(), true
 	case f.Component == diagnose.Kubelet && symptom == d.h.Node:
-		return d.cause("node-not-ready", "its Node is "+symptom).shownBy("kubectl describe node "+d.h.Name, "Its conditions and events say more.").uncertain(), true
+		return d.cause("node-not-ready", "its Node is "+symptom).shownBy(advice.New("kubectl describe node %s", d.h.Name), "Its conditions and events say more.").uncertain(), true
 	case f.Component == diagnose.Etcd && m.State == quorum.MemberAlarm, f.Component.IsPod() && d.hasAlarm(quorum.KindNoSpace):
 		return Cause{}, false
 	case f.Component == diagnose.Etcd && m.State == quorum.MemberAbsent:
@@ -272,7 +261,7 @@ func (d hostDiagnosis) silent(f diagnose.Finding, symptom string) (Cause, bool) 
 		return Cause{}, false
 	}
 	return d.cause("not-answering", fmt.Sprintf("%s does not work: %s", f.Component, symptom)).
-		shownBy(f.Component.Log(), "If it has just started, wait a minute. Otherwise read its log.").onHost().uncertain(), true
+		shownBy(f.Component.LogCommand(), "If it has just started, wait a minute. Otherwise read its log.").onHost().uncertain(), true
 }
 
 // remedy gives a cause the command for what the component has said.
@@ -284,14 +273,15 @@ func (d hostDiagnosis) remedy(cause Cause, f diagnose.Finding) Cause {
 	case diagnose.Removed:
 		return d.rejoin(cause)
 	case diagnose.DiskFull:
-		full := cmp.Or(append(d.diskCauses(), Cause{}.shownBy("df -h; df -i", "Free space there."))...)
-		return cause.shownBy(full.Command, full.Note).onHost()
+		full := cmp.Or(append(d.diskCauses(), Cause{}.shownBy(advice.New("df -h; df -i"), "Free space there."))...)
+		return cause.running(full.command).advising(full.note).onHost()
 	case diagnose.CertificateExpired:
 		return cause.fixedBy(renewCommand)
 	case diagnose.CertificateForeign, diagnose.BadCertificateFile:
 		switch {
 		case f.Component == diagnose.Kubelet && !master:
-			return cause.fixedBy(applyCommand).noting("That helps a worker that missed a rotation of the CAs. For any other, run: " + renewAllCommand)
+			return cause.fixedBy(applyCommand).
+				advising(advice.Say("That helps a worker that missed a rotation of the CAs. For any other, run: ").Run(renewAllCommand))
 		case f.Component == diagnose.HAProxy:
 			return cause.fixedBy(applyCommand)
 		case f.Kind == diagnose.BadCertificateFile:
@@ -299,17 +289,17 @@ func (d hostDiagnosis) remedy(cause Cause, f diagnose.Finding) Cause {
 		}
 		return cause.fixedBy(renewAllCommand)
 	case diagnose.Clock:
-		return cause.shownBy("timedatectl", "Set the clock of this host, or of the host that issued the certificate.").onHost()
+		return cause.shownBy(advice.New("timedatectl"), "Set the clock of this host, or of the host that issued the certificate.").onHost()
 	case diagnose.PortInUse:
 		if p := f.Holder; p != nil && p.PID > 1 {
-			return cause.fixedBy(fmt.Sprintf("kill %d && %s", p.PID, restartCommand(f.Component))).onHost().
+			return cause.fixedBy(advice.New("kill %s && systemctl restart %s", fmt.Sprint(p.PID), unitOf(f.Component))).onHost().
 				noting("First make sure that you can do without " + p.Name + ", and that it does not start again.")
 		}
-		return cause.shownBy("ss -ltnp", "Stop the program that has the port.").onHost()
+		return cause.shownBy(advice.New("ss -ltnp"), "Stop the program that has the port.").onHost()
 	case diagnose.AddressGone:
-		return cause.fixedBy(gatekeeper.AddressesCommand).noting("First write its new address into the inventory.")
+		return cause.fixedBy(addressesCommand).noting("First write its new address into the inventory.")
 	case diagnose.Swap:
-		return cause.fixedBy("swapoff -a && systemctl mask swap.target").onHost().
+		return cause.fixedBy(advice.New("swapoff -a && systemctl mask swap.target")).onHost().
 			noting("Preflight names anything else that turns swap on at the next boot.")
 	case diagnose.MissingImage, diagnose.MissingProgram:
 		return cause.fixedBy(applyCommand).noting("If a manifest names a wrong image, correct the manifest instead.")
@@ -318,16 +308,16 @@ func (d hostDiagnosis) remedy(cause Cause, f diagnose.Finding) Cause {
 	}
 	// A pod that was killed, or lost what it needs, also ends with words that explain nothing.
 	cause.vague = f.Component.IsPod()
-	return cause.shownBy(f.Component.Log(), "ha-install does not know this error. The log may say more.").onHost()
+	return cause.shownBy(f.Component.LogCommand(), "ha-install does not know this error. The log may say more.").onHost()
 }
 
-// restartCommand starts a component at once. The kubelet waits up to five minutes before it
+// unitOf returns the unit whose restart starts a component at once. The kubelet waits up to five minutes before it
 // restarts a pod, and systemd gives a unit up.
-func restartCommand(c diagnose.Component) string {
+func unitOf(c diagnose.Component) string {
 	if c.IsPod() {
 		c = diagnose.Kubelet
 	}
-	return "systemctl restart " + string(c)
+	return string(c)
 }
 
 func (d hostDiagnosis) reconfigure(cause Cause, f diagnose.Finding) Cause {
@@ -335,12 +325,12 @@ func (d hostDiagnosis) reconfigure(cause Cause, f diagnose.Finding) Cause {
 	case f.Component.IsPod():
 		return d.rewriteManifests(cause)
 	case f.Component == diagnose.Kubelet && strings.Contains(f.Words, "flag"):
-		return cause.shownBy("systemctl cat kubelet", "Correct the flag in one of the files that the unit reads.").onHost()
+		return cause.shownBy(advice.New("systemctl cat kubelet"), "Correct the flag in one of the files that the unit reads.").onHost()
 	case f.Component == diagnose.Kubelet:
-		return cause.fixedBy("kubeadm upgrade node phase kubelet-config && systemctl restart kubelet").onHost().
+		return cause.fixedBy(advice.New("kubeadm upgrade node phase kubelet-config && systemctl restart kubelet")).onHost().
 			noting("This writes the cluster's kubelet configuration to the host again. If the error is in the inventory, correct it there.")
 	case d.st.adopted && f.Component == diagnose.Containerd:
-		return cause.shownBy("containerd config dump", "Correct /etc/containerd/config.toml.").onHost()
+		return cause.shownBy(advice.New("containerd config dump"), "Correct /etc/containerd/config.toml.").onHost()
 	}
 	return cause.fixedBy(applyCommand)
 }
@@ -359,18 +349,18 @@ func (d hostDiagnosis) rewriteManifests(cause Cause) Cause {
 		}
 	}
 	if others < 2 {
-		return cause.shownBy("ls -l "+kubehost.ManifestDir+" "+layout.PreUpgradeRoot, "Correct the manifest by hand. The kubelet then starts the pod.").onHost()
+		return cause.shownBy(advice.New("ls -l %s", kubehost.ManifestDir, layout.PreUpgradeRoot), "Correct the manifest by hand. The kubelet then starts the pod.").onHost()
 	}
-	return cause.fixedBy("ha-install upgrade INVENTORY").noting("This writes the manifests again from the inventory. If the error is in the inventory, correct it first.")
+	return cause.fixedBy(advice.New("ha-install upgrade INVENTORY")).noting("This writes the manifests again from the inventory. If the error is in the inventory, correct it first.")
 }
 
 // rebuildMember is the remedy for a member whose data is of no more use. replace needs quorum, and
 // must be given all such members at once.
 func (d hostDiagnosis) rebuildMember(cause Cause) Cause {
 	if !d.st.Quorum.State.HasQuorum() {
-		return cause.fixedBy("ha-install recover INVENTORY")
+		return cause.fixedBy(recoverCommand)
 	}
-	return cause.fixedBy("ha-install replace INVENTORY " + strings.Join(d.withoutData(), " "))
+	return cause.fixedBy(advice.Replace(d.withoutData()...))
 }
 
 func (d hostDiagnosis) withoutData() (lost []string) {
@@ -387,9 +377,9 @@ func (d hostDiagnosis) withoutData() (lost []string) {
 func (d hostDiagnosis) rejoin(cause Cause) Cause {
 	switch m, _ := d.st.member(d.h.Name); {
 	case !d.st.Quorum.State.HasQuorum():
-		return cause.shownBy("ha-install recover --plan INVENTORY", "The plan shows which data each control plane node has.")
+		return cause.shownBy(planRecoverCommand, "The plan shows which data each control plane node has.")
 	case m.Role != quorum.NoRole:
-		return cause.fixedBy("ha-install replace INVENTORY " + d.h.Name)
+		return cause.fixedBy(advice.Replace(d.h.Name))
 	}
-	return cause.fixedBy("ha-install remove INVENTORY " + d.h.Name + " && " + applyCommand)
+	return cause.fixedBy(advice.New("ha-install remove INVENTORY %s && ha-install apply INVENTORY", d.h.Name))
 }

@@ -40,6 +40,7 @@ func (c *hostChecks) check(what string, run func() error) {
 			c.mu.Lock()
 			defer c.mu.Unlock()
 			c.st.Unchecked = append(c.st.Unchecked, what+": "+statusText(err))
+			c.st.late = c.st.late || errors.Is(err, context.DeadlineExceeded)
 		}
 	})
 }

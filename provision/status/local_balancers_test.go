@@ -7,6 +7,7 @@ import (
 
 	"github.com/ha-install/ha-install/inventory"
 	"github.com/ha-install/ha-install/provision/haproxy"
+	"github.com/ha-install/ha-install/provision/internal/advice"
 )
 
 func TestLocalBalancers(t *testing.T) {
@@ -22,12 +23,13 @@ func TestLocalBalancers(t *testing.T) {
 	moved.Address = "192.0.2.99"
 	const stale = "the local balancer has a stale list of masters: "
 	for _, row := range []struct {
-		name          string
-		workers       int
-		others        []haproxy.Server // beside cp-1 and cp-2
-		text, command string
+		name    string
+		workers int
+		others  []haproxy.Server // beside cp-1 and cp-2
+		text    string
+		command advice.Command
 	}{
-		{"all masters are up", 1, []haproxy.Server{up(3)}, "", ""},
+		{"all masters are up", 1, []haproxy.Server{up(3)}, "", advice.Command{}},
 		{"a master is missing", 1, nil, "w-1: " + stale + "it lacks cp-3", applyCommand},
 		{"a removed master is listed", 1, []haproxy.Server{up(3), up(4)}, "w-1: " + stale + "it has cp-4, which the inventory lacks", applyCommand},
 		{"a master has its former address", 1, []haproxy.Server{moved}, "w-1: " + stale + "it has cp-3 at 192.0.2.99", applyCommand},
@@ -53,10 +55,10 @@ func TestLocalBalancers(t *testing.T) {
 				}
 				return
 			}
-			if len(st.Problems) != 1 || !strings.HasPrefix(st.Problems[0], row.text) || !strings.Contains(st.Problems[0], row.command) {
+			if len(st.Problems) != 1 || !strings.HasPrefix(st.Problems[0], row.text) || !strings.Contains(st.Problems[0], row.command.String()) {
 				t.Errorf("problems %q", st.Problems)
 			}
-			if len(st.Causes) != 1 || !strings.HasPrefix(st.Causes[0].Text, row.text) || st.Causes[0].Command != row.command {
+			if len(st.Causes) != 1 || !strings.HasPrefix(st.Causes[0].Text, row.text) || st.Causes[0].command != row.command {
 				t.Errorf("causes %+v", st.Causes)
 			}
 		})

@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"github.com/ha-install/ha-install/inventory"
+	"github.com/ha-install/ha-install/provision/internal/advice"
 	"github.com/ha-install/ha-install/provision/internal/gatekeeper"
 )
 
@@ -22,14 +23,15 @@ func (d hostDiagnosis) unreachable() Cause {
 		note += " If all that do not answer are lost for good"
 	}
 	unlist, command := d.withoutLostHosts()
+	way := advice.Say(note)
 	if len(unlist) > 0 {
-		note += ", delete " + strings.Join(unlist, ", ") + " from the inventory"
+		way = way.Say(", ").Unlist(unlist)
 		if !slices.ContainsFunc(d.st.Hosts, func(h HostStatus) bool { return h.Role == inventory.RoleLoadBalancer && h.SSH == OK }) && len(d.away(inventory.RoleLoadBalancer)) > 0 {
-			note += ", list another balancer"
+			way = way.Say(", list another balancer")
 		}
-		note += ", and then"
+		way = way.Say(", and then")
 	}
-	return d.cause("host-unreachable", "it does not answer over SSH").shownBy(preflightCommand, note+": "+command)
+	return d.cause("host-unreachable", "it does not answer over SSH").running(preflightCommand).advising(way.Say(": ").Run(command))
 }
 
 // away returns the hosts with these roles that do not answer.
@@ -43,23 +45,23 @@ func (c *evaluation) away(roles ...inventory.Role) (names []string) {
 }
 
 // withoutLostHosts returns the hosts to delete from the inventory, and the command to run then.
-func (d hostDiagnosis) withoutLostHosts() (unlist []string, command string) {
+func (d hostDiagnosis) withoutLostHosts() (unlist []string, command advice.Command) {
 	masters, workers, balancers := d.away(inventory.RoleControlPlane), d.away(inventory.RoleWorker), d.away(inventory.RoleLoadBalancer)
 	emptied := slices.DeleteFunc(d.withoutData(), func(name string) bool { m, _ := d.st.member(name); return m.ID == 0 })
 	restores := d.st.found.Has(gatekeeper.Restore)
 	switch {
 	case d.st.found.Has(gatekeeper.Reset):
-		return slices.Concat(masters, workers, balancers), "ha-install reset INVENTORY"
+		return slices.Concat(masters, workers, balancers), advice.New("ha-install reset INVENTORY")
 	case !slices.ContainsFunc(d.st.Hosts, func(h HostStatus) bool { return h.Role == inventory.RoleControlPlane && !h.isBare() }):
 		return slices.Concat(workers, balancers), statusCommand // there is no cluster to take them out of
 	case !d.st.Quorum.State.HasQuorum() && !restores, restores && len(masters) > 0:
-		return balancers, "ha-install recover --plan INVENTORY"
+		return balancers, planRecoverCommand
 	case restores: // nothing can remove a Node until it has finished
 		return slices.Concat(workers, balancers), statusCommand
 	case len(masters)+len(emptied) > 0:
 		return balancers, replaceAllLost(masters, emptied, workers)
 	case len(workers) > 0:
-		return balancers, "ha-install remove --dead INVENTORY " + strings.Join(workers, " ")
+		return balancers, advice.New("ha-install remove --dead INVENTORY %s", workers...)
 	case len(d.interruptedCause()) > 0: // apply would refuse
 		return balancers, statusCommand
 	}
@@ -67,17 +69,17 @@ func (d hostDiagnosis) withoutLostHosts() (unlist []string, command string) {
 }
 
 // replaceAllLost also names the masters that have lost their data: replace takes them only at once.
-func replaceAllLost(away, emptied, workers []string) string {
+func replaceAllLost(away, emptied, workers []string) advice.Command {
 	var with []string
 	for i := range away {
 		with = append(with, fmt.Sprint("NEWHOST", i+1))
 	}
-	hosts := strings.Join(slices.Concat(away, emptied, workers), " ")
+	hosts := slices.Concat(away, emptied, workers)
 	switch len(away) {
 	case 0:
-		return "ha-install replace INVENTORY " + hosts
+		return advice.Replace(hosts...)
 	case 1:
 		with[0] = "NEWHOST"
 	}
-	return fmt.Sprintf("ha-install replace --with %s INVENTORY %s", strings.Join(append(with, emptied...), ","), hosts)
+	return advice.New("ha-install replace --with %s INVENTORY %s", slices.Insert(hosts, 0, strings.Join(append(with, emptied...), ","))...)
 }

@@ -6,6 +6,7 @@ import (
 
 	"github.com/ha-install/ha-install/inventory"
 	"github.com/ha-install/ha-install/provision/host"
+	"github.com/ha-install/ha-install/provision/internal/advice"
 	"github.com/ha-install/ha-install/provision/internal/diagnose"
 	"github.com/ha-install/ha-install/provision/internal/gatekeeper"
 )
@@ -30,9 +31,9 @@ func (c *evaluation) withPlannedWork(faults []Cause) []Cause {
 			continue
 		}
 		const afterwards = "Run that when the work is done."
-		cause := Cause{Kind: "out-of-service", Host: h.Name, Text: a.String(), Command: a.Command(), Fixes: h.SSH == OK, Note: afterwards}
+		cause := Cause{Kind: "out-of-service", Host: h.Name, Text: a.String(), Fixes: h.SSH == OK}.shownBy(a.Command(), afterwards)
 		if h.SSH != OK {
-			cause.Note += " " + hostDiagnosis{c, h}.unreachable().Note
+			cause = cause.advising(cause.note.Say(" ").Then(hostDiagnosis{c, h}.unreachable().note))
 		}
 		if c.precedesRepairs(h, a) {
 			first = append(first, cause)
@@ -62,15 +63,15 @@ func (c *evaluation) addressCause() []Cause {
 	cause := Cause{Kind: string(diagnose.AddressGone)}
 	if moved := slices.DeleteFunc(c.away(inventory.RoleControlPlane, inventory.RoleLoadBalancer, inventory.RoleWorker), func(name string) bool { return !c.keyMoved(name) }); len(moved) > 0 {
 		cause.Text = strings.Join(moved, ", ") + ": the host key " + host.KnownElsewhere
-		return []Cause{cause.shownBy("ha-install migrate addresses --plan --from OLD_INVENTORY INVENTORY", "If the hosts have moved, that verifies their keys against the old addresses. Otherwise correct the inventory.")}
+		return []Cause{cause.shownBy(advice.New("ha-install migrate addresses --plan --from OLD_INVENTORY INVENTORY"), "If the hosts have moved, that verifies their keys against the old addresses. Otherwise correct the inventory.")}
 	}
 	for _, f := range c.st.found.Findings {
 		if f.State == gatekeeper.OtherAddresses || f.State == gatekeeper.AddressChange {
-			cause.Text, _, _ = strings.Cut(f.Text, "; run ")
+			cause.Text = f.What
 			if f.State == gatekeeper.AddressChange { // a reset may have overtaken it
 				return []Cause{cause.fixedBy(f.Command)}
 			}
-			return []Cause{cause.fixedBy(gatekeeper.AddressesCommand)}
+			return []Cause{cause.fixedBy(addressesCommand)}
 		}
 	}
 	return nil
@@ -87,18 +88,19 @@ func (c *evaluation) halfShutDown() bool {
 func (c *evaluation) silenceCause() []Cause {
 	switch away := c.away(inventory.RoleControlPlane, inventory.RoleLoadBalancer, inventory.RoleWorker); {
 	case c.st.found.Has(gatekeeper.Shutdown) && c.halfShutDown():
-		command := gatekeeper.StartCommand
+		command := startCommand
 		if len(away) > 0 {
-			command += " --leave-out " + strings.Join(away, ",")
+			command = advice.New("ha-install start INVENTORY --leave-out %s", strings.Join(away, ","))
 		}
 		return []Cause{Cause{Kind: "shut-down", Text: "a shutdown was interrupted after it had stopped masters"}.fixedBy(command).
-			noting("First power on the hosts that are off. To finish the shutdown instead: ha-install shutdown INVENTORY")}
+			advising(advice.Say("First power on the hosts that are off. To finish the shutdown instead: ").Run(advice.New("ha-install shutdown INVENTORY")))}
 	case len(away) > 0 && c.st.found.Has(gatekeeper.Shutdown):
-		return []Cause{Cause{Kind: "shut-down", Text: "the cluster was shut down, and not all hosts are on again"}.shownBy(gatekeeper.StartCommand, "Power them on. The command waits for them.")}
+		return []Cause{Cause{Kind: "shut-down", Text: "the cluster was shut down, and not all hosts are on again"}.shownBy(startCommand, "Power them on. The command waits for them.")}
 	case len(away) == len(c.st.Hosts):
-		return []Cause{Cause{Kind: "all-silent", Text: "no host answers"}.shownBy(preflightCommand,
-			"Check this machine's network. After a shutdown, power the hosts on and run: "+gatekeeper.StartCommand+
-				". If they have new addresses, write those into a copy of the inventory and run: ha-install migrate addresses --from INVENTORY COPY")}
+		note := advice.Say("Check this machine's network. After a shutdown, power the hosts on and run: ").Run(startCommand).
+			Say(". If they have new addresses, write those into a copy of the inventory and run: ").
+			Run(advice.New("ha-install migrate addresses --from INVENTORY COPY"))
+		return []Cause{Cause{Kind: "all-silent", Text: "no host answers"}.running(preflightCommand).advising(note)}
 	}
 	return nil
 }

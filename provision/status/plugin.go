@@ -3,13 +3,13 @@ package status
 import (
 	"cmp"
 	"context"
-	"fmt"
 	"sync"
 
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/ha-install/ha-install/inventory"
+	"github.com/ha-install/ha-install/provision/internal/advice"
 	"github.com/ha-install/ha-install/provision/internal/diagnose"
 	"github.com/ha-install/ha-install/provision/internal/netplugin"
 	"github.com/ha-install/ha-install/provision/internal/podstate"
@@ -44,7 +44,7 @@ func checkPlugin(ctx context.Context, c *inventory.Cluster, client *kube.Client)
 	cause := func(text string) Cause { return Cause{Kind: "pod-network", Component: t.Agent.Name, Text: text} }
 	switch failed := cmp.Or(err, unread, unready); {
 	case running.Flannel != nil && !running.Cilium: // the gatekeeper reports a move that has begun
-		return new(cause("the cluster has not finished its move from flannel to " + t.Name).fixedBy(podnetwork.MigrateCommand))
+		return new(cause("the cluster has not finished its move from flannel to " + t.Name).fixedBy(networkCommand))
 	case failed == nil, running.Flannel != nil:
 		return nil
 	case apierrors.IsNotFound(failed):
@@ -52,8 +52,9 @@ func checkPlugin(ctx context.Context, c *inventory.Cluster, client *kube.Client)
 	case ctx.Err() != nil, err != nil, unread != nil:
 		return new(cause(t.Name + " was not checked: " + statusText(failed)).needingTime())
 	}
-	logs := fmt.Sprintf("kubectl -n %s logs daemonset/%s --all-pods --all-containers --tail 10", t.Agent.Namespace, t.Agent.Name)
-	return new(cause(diagnose.Printable(unready.Error())).shownBy(logs, "No new pod starts there. If you have changed its values, set them back and run "+applyCommand+"."))
+	logs := advice.New("kubectl -n %s logs daemonset/%s --all-pods --all-containers --tail 10", t.Agent.Namespace, t.Agent.Name)
+	note := advice.Say("No new pod starts there. If you have changed its values, set them back and run ").Run(applyCommand).Say(".")
+	return new(cause(diagnose.Printable(unready.Error())).running(logs).advising(note))
 }
 
 // checkFamilies returns why pods lack the inventory's IPv6, or nil. If it cannot be read, the lookups
@@ -62,7 +63,7 @@ func checkFamilies(ctx context.Context, c *inventory.Cluster, client *kube.Clien
 	if lacks, _ := podnetwork.LacksIPv6(ctx, c, client); !lacks {
 		return nil
 	}
-	return new(Cause{Kind: "pod-network", Text: "the inventory has IPv6 networks, but not all nodes have them yet"}.fixedBy(podnetwork.MigrateCommand))
+	return new(Cause{Kind: "pod-network", Text: "the inventory has IPv6 networks, but not all nodes have them yet"}.fixedBy(networkCommand))
 }
 
 // checkFlannel asks its pods, because lookups pass through the routes that a dead one has left.
@@ -79,7 +80,7 @@ func checkFlannel(ctx context.Context, c *inventory.Cluster, client *kube.Client
 	for _, p := range pods.Items {
 		if v := podstate.Of(&p); v.Obstacle != podstate.None && p.DeletionTimestamp == nil {
 			return new(cause(p.Spec.NodeName+": flannel does not run, so it learns of no new node, and starts no pod after a boot: "+diagnose.Printable(v.Trouble())).
-				shownBy("kubectl -n "+agent.Namespace+" logs "+p.Name, "If its DaemonSet or its ConfigMap was edited, undo that."))
+				shownBy(advice.New("kubectl -n %s logs %s", agent.Namespace, p.Name), "If its DaemonSet or its ConfigMap was edited, undo that."))
 		}
 	}
 	if len(pods.Items) > 0 {

@@ -169,19 +169,11 @@ func inodesText(d Disk) string {
 	return fmt.Sprintf("the file system of %s has used %.0f %% of its inodes", d.Path, d.InodesUsed*100)
 }
 
-const renewRemedy = ": run ha-install certs renew INVENTORY"
-
 // renewable reports whether a certificate can be renewed. CA certificates cannot.
 func renewable(file string) bool { return !strings.HasSuffix(file, "ca.crt") }
 
 // certificates warns once per host about certificates that expire soon.
 func (c *evaluation) certificates(h HostStatus) {
-	var soon []string
-	for _, e := range h.Certificates {
-		if e.NotAfter.Sub(c.st.At) < certificateWarn {
-			soon = append(soon, path.Base(e.File))
-		}
-	}
 	first := h.Expires
 	if first == nil || first.NotAfter.Sub(c.st.At) >= certificateWarn {
 		return
@@ -190,18 +182,33 @@ func (c *evaluation) certificates(h HostStatus) {
 	x := quorum.Crossing{
 		Subject: h.Name, What: "certificate " + first.File, Value: left.Seconds(), Unit: "seconds",
 		Warn: certificateWarn.Seconds(), Refuse: certificateRefuse.Seconds(), Refuses: left < certificateRefuse,
-		Text: fmt.Sprintf("%s: certificate %s expires at %s", h.Name, first.File, first.NotAfter.UTC().Format(time.DateTime)),
-	}
-	if left <= 0 {
-		x.Text = fmt.Sprintf("%s: certificate %s expired at %s", h.Name, first.File, first.NotAfter.UTC().Format(time.DateTime))
-	}
-	if len(soon) > 1 {
-		x.Text += fmt.Sprintf(" (%d within 30 days: %s)", len(soon), strings.Join(soon, ", "))
+		Text: expiryText(h, c.st.At),
 	}
 	if renewable(first.File) {
-		x.Text += renewRemedy
+		x.Text += ": run " + renewCommand.String()
+	}
+	if x.Refuses {
+		c.expiring = append(c.expiring, h)
 	}
 	c.addCrossing(x)
+}
+
+func expiryText(h HostStatus, now time.Time) string {
+	var soon []string
+	for _, e := range h.Certificates {
+		if e.NotAfter.Sub(now) < certificateWarn {
+			soon = append(soon, path.Base(e.File))
+		}
+	}
+	verb := "expires"
+	if !h.Expires.NotAfter.After(now) {
+		verb = "expired"
+	}
+	text := fmt.Sprintf("%s: certificate %s %s at %s", h.Name, h.Expires.File, verb, h.Expires.NotAfter.UTC().Format(time.DateTime))
+	if len(soon) > 1 {
+		text += fmt.Sprintf(" (%d within 30 days: %s)", len(soon), strings.Join(soon, ", "))
+	}
+	return text
 }
 
 // clocks compares the hosts' clocks with this machine's. If the hosts agree with each
@@ -237,8 +244,10 @@ func (c *evaluation) clocks() {
 	}
 }
 
+const clockOffset = "clock offset"
+
 func clockCrossing(who string, off time.Duration, refuses bool, text string) quorum.Crossing {
-	return quorum.Crossing{Subject: who, What: "clock offset", Value: off.Seconds(), Unit: "seconds",
+	return quorum.Crossing{Subject: who, What: clockOffset, Value: off.Seconds(), Unit: "seconds",
 		Warn: clockWarn.Seconds(), Refuse: clockRefuse.Seconds(), Refuses: refuses, Text: text}
 }
 
@@ -279,15 +288,12 @@ func (c *evaluation) endpoint(masters int) {
 // blocks all of them except snapshots and the removal of dead members.
 func (c *evaluation) operations() []quorum.Decision {
 	decisions := quorum.Projections(c.st.Quorum)
-	for _, x := range c.crossed {
-		if !x.Refuses || !strings.HasPrefix(x.What, "certificate ") {
-			continue
-		}
+	for _, h := range c.expiring {
 		for i := range decisions {
 			d := &decisions[i]
 			if d.Allowed && d.Op.Kind != quorum.OpSnapshot && d.Op.Kind != quorum.OpRemoveDead {
-				d.Allowed, d.Reason = false, strings.TrimSuffix(x.Text, renewRemedy)
-				if d.Run = "replace the CA set manually first"; renewable(x.What) {
+				d.Allowed, d.Reason = false, expiryText(h, c.st.At)
+				if d.Run = "replace the CA set manually first"; renewable(h.Expires.File) {
 					d.Run = "renew the certificates first: ha-install certs renew INVENTORY"
 				}
 			}

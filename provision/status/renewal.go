@@ -75,7 +75,7 @@ func (c *evaluation) renewals() {
 		}
 	}
 	if len(kubelets) > 0 {
-		c.warn("the serving certificates of kubelets expire, and do not renew themselves (%s)%s", strings.Join(kubelets, ", "), renewRemedy)
+		c.warn("the serving certificates of kubelets expire, and do not renew themselves (%s): run %s", strings.Join(kubelets, ", "), renewCommand)
 	}
 }
 

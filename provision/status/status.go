@@ -167,6 +167,7 @@ type HostStatus struct {
 	files   gatekeeper.Host
 
 	apiServerAge  time.Duration
+	late          bool // one of Unchecked got no answer in time
 	componentsRun bool // each static pod has a process
 
 	outdated []string // sentences about processes that have not read their files

@@ -2,10 +2,9 @@ package status
 
 import (
 	"slices"
-	"strings"
 
 	"github.com/ha-install/ha-install/inventory"
-	"github.com/ha-install/ha-install/provision/internal/applied"
+	"github.com/ha-install/ha-install/provision/internal/advice"
 	"github.com/ha-install/ha-install/provision/internal/gatekeeper"
 )
 
@@ -15,6 +14,8 @@ type Unfinished struct {
 	Text string `json:"text"`
 	// Command leads on. INVENTORY stands for the inventory's path; see WithInventory.
 	Command string `json:"command"`
+
+	command advice.Command
 }
 
 // find asks the gatekeeper what the verbs would find.
@@ -48,7 +49,7 @@ func (c *evaluation) unfinished() {
 			c.warn("%s", f.Text)
 		}
 		if f.State.Unfinished() {
-			c.st.Unfinished = append(c.st.Unfinished, Unfinished{f.State.String(), f.Text, f.Command})
+			c.st.Unfinished = append(c.st.Unfinished, Unfinished{f.State.String(), f.Text, f.Command.String(), f.Command})
 		}
 	}
 }
@@ -57,16 +58,15 @@ func (c *evaluation) unfinished() {
 func (c *evaluation) inventoryCauses() []Cause {
 	const use = "Save it as a file, and use that in place of this one."
 	if old := c.st.Superseded; old != nil {
-		text, _, _ := strings.Cut(old.String(), ". "+applied.PrintCommand)
-		return []Cause{Cause{Kind: "inventory-superseded", Text: text}.shownBy(applied.PrintCommand, use+" The commands below would take the cluster back.")}
+		return []Cause{Cause{Kind: "inventory-superseded", Text: old.What()}.shownBy(inventoryCommand, use+" The commands below would take the cluster back.")}
 	}
 	if c.addressCause() != nil { // the endpoint may move with the hosts
 		return nil
 	}
 	for _, f := range c.st.found.Findings {
 		if f.State == gatekeeper.OtherEndpoint || f.State == gatekeeper.FormerEndpoint {
-			text, run, _ := strings.Cut(f.Text, "; run ")
-			return []Cause{Cause{Kind: "inventory-differs", Text: text}.shownBy(applied.PrintCommand, "That prints the last applied inventory. To go on with this one: "+run+".")}
+			note := advice.Say("That prints the last applied inventory. To go on with this one: ").Then(f.Ways).Say(".")
+			return []Cause{Cause{Kind: "inventory-differs", Text: f.What}.running(inventoryCommand).advising(note)}
 		}
 	}
 	return nil
@@ -75,14 +75,13 @@ func (c *evaluation) inventoryCauses() []Cause {
 // interruptedCause returns the first operation that was interrupted, or nothing.
 func (c *evaluation) interruptedCause() []Cause {
 	for _, f := range c.st.found.Findings {
-		if !f.State.Interrupted() || f.Command == "" {
+		if !f.State.Interrupted() || f.Command.IsZero() {
 			continue
 		}
-		text, _, _ := strings.Cut(f.Text, "; run ")
-		cause := Cause{Kind: "operation-unfinished", Text: text}.fixedBy(f.Command)
-		if n := c.st.found.Note; f.State == gatekeeper.Restore && strings.HasPrefix(n.ResumeCommand(), f.Command) {
+		cause := Cause{Kind: "operation-unfinished", Text: f.What}.fixedBy(f.Command)
+		if n := c.st.found.Note; f.State == gatekeeper.Restore && f.Command == advice.Resume(n.Verb, n.From) { // no reset has overtaken it
 			if cause.Text = "a " + n.Verb + " was interrupted"; n.NewHosts && n.Verb != "recover" {
-				cause.Note = "Add the --identity or --passphrase-file of the interrupted run."
+				cause = cause.noting("Add the --identity or --passphrase-file of the interrupted run.")
 			}
 		}
 		return []Cause{cause}

@@ -47,6 +47,7 @@ var layers = []string{
 	"provision/internal/steps backup hostfiles sshhost provision/internal/staticpod provision/internal/keyring",
 	"layout system sshconn provision/internal/look",
 	"kubehost provision/internal/hostio provision/internal/netplugin provision/internal/admission provision/internal/unlisted provision/internal/workload provision/internal/diagnose",
+	"provision/internal/advice",
 	"host etcd kube provision/internal/dependents provision/internal/drift provision/restore/internal/atrest",
 	"objects registry debs rpms quorum phase pki certs bundle sftpio sshconfig probe release failure",
 	"download signature sbom distribution",

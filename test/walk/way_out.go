@@ -1,7 +1,6 @@
 package walk
 
 import (
-	"regexp"
 	"slices"
 	"strings"
 
@@ -16,16 +15,6 @@ import (
 
 // patience is how many commands an operator tries.
 const patience = 16
-
-var (
-	printed        = regexp.MustCompile(`ha-install [a-z][-a-z ]*?(?: --(?:with|lost|way) \S+| --[a-z]+)* INVENTORY(?: --from [^\s,]+)?(?: (?:cp|w|lb)-\d+)*`)
-	placeholder    = regexp.MustCompile(`NEWHOST\w*`)
-	runningVersion = regexp.MustCompile(`set spec.kubernetes.version to (v[\d.]+\d)`)
-	toUnlist       = regexp.MustCompile(`delete (.*?) from the inventory`)
-	toDelete       = regexp.MustCompile(`kubectl delete node((?: (?:cp|w)-\d+)+)`)
-	moreFlags      = regexp.MustCompile(`the same command with (--lost \S+|--accept-data-loss)`)
-	toPowerOff     = regexp.MustCompile(`power off (\S+) instead`)
-)
 
 // WayOut does what status prints, and what a refusal names, until the cluster passes with nothing
 // unfinished. A host that is off stays off.
@@ -58,45 +47,6 @@ func (o *Operator) WayOut() {
 }
 
 const askAgain = "ha-install status INVENTORY"
-
-// Advice is what status tells an operator to do first.
-type Advice struct {
-	AddMaster bool     // to the inventory
-	Unlist    []string // hosts to delete from it
-	Command   string   // to run then; "" if status names none
-}
-
-// AdviceOf follows the first cause that has a command, or else the first unfinished operation.
-func AdviceOf(causes []status.Cause, unfinished []status.Unfinished) Advice {
-	for _, cause := range causes {
-		switch {
-		case strings.HasPrefix(cause.Kind, "inventory-"): // the operator knows the current file
-		case cause.Kind == "too-few-masters":
-			return Advice{AddMaster: true, Command: cause.Command}
-		case cause.Fixes && cause.RunOn == "":
-			return Advice{Command: cause.Command}
-		case printed.MatchString(cause.Note):
-			advice := Advice{Command: printed.FindString(cause.Note)}
-			if names := toUnlist.FindStringSubmatch(cause.Note); names != nil {
-				advice.Unlist = strings.Split(names[1], ", ")
-			}
-			return advice
-		}
-	}
-	if len(unfinished) > 0 {
-		return Advice{Command: unfinished[0].Command}
-	}
-	return Advice{}
-}
-
-// NextAfter returns the command that a refusal names, or "".
-func NextAfter(refusal string) string {
-	_, run, _ := strings.Cut(refusal, "\nrun: ")
-	if next := printed.FindString(run); next != askAgain && !strings.HasSuffix(strings.TrimSpace(run), "HOST") {
-		return next
-	}
-	return ""
-}
 
 // adviceOf edits the inventory as status says, and returns the command.
 func (o *Operator) adviceOf(st status.Status) string {

@@ -10,6 +10,7 @@ import (
 	"k8s.io/apimachinery/pkg/api/meta"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
+	"github.com/ha-install/ha-install/provision/internal/advice"
 	"github.com/ha-install/ha-install/provision/kube"
 )
 
@@ -28,10 +29,16 @@ func (a API) String() string {
 
 // Fix returns what to run. Without its Service, an API is the leftover of an uninstalled program.
 func (a API) Fix() string {
+	command, _ := a.Advice()
+	return command.String()
+}
+
+// Advice returns the command of Fix, and whether it removes a leftover. Otherwise it only shows more.
+func (a API) Advice() (_ advice.Command, removes bool) {
 	if a.orphaned {
-		return "kubectl delete apiservice " + a.Name
+		return advice.New("kubectl delete apiservice %s", a.Name), true
 	}
-	return "kubectl describe apiservice " + a.Name
+	return advice.New("kubectl describe apiservice %s", a.Name), false
 }
 
 // apiService has the fields of an APIService that matter here. Its own type is in a module that we

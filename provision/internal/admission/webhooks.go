@@ -16,6 +16,7 @@ import (
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
+	"github.com/ha-install/ha-install/provision/internal/advice"
 	"github.com/ha-install/ha-install/provision/kube"
 )
 
@@ -42,10 +43,16 @@ func (w Webhook) String() string {
 
 // Fix returns what to run. Without its Service, a webhook is the leftover of an uninstalled program.
 func (w Webhook) Fix() string {
+	command, _ := w.Advice()
+	return command.String()
+}
+
+// Advice returns the command of Fix, and whether it removes a leftover. Otherwise it only shows more.
+func (w Webhook) Advice() (_ advice.Command, removes bool) {
 	if w.Why == missing {
-		return fmt.Sprintf("kubectl delete %s %s", strings.ToLower(w.Kind), w.Configuration)
+		return advice.New("kubectl delete %s %s", strings.ToLower(w.Kind), w.Configuration), true
 	}
-	return fmt.Sprintf("kubectl -n %s describe service %s", w.service.Namespace, w.service.Name)
+	return advice.New("kubectl -n %s describe service %s", w.service.Namespace, w.service.Name), false
 }
 
 func (w Webhook) resources() []string {

@@ -115,12 +115,17 @@ func (r *Record) Superseded(d Document) *Superseded {
 // PrintCommand prints the last applied inventory.
 const PrintCommand = "ha-install inventory INVENTORY"
 
-// String says when and by whom the inventory was superseded, and what differs.
+// String is What, and how to get the current inventory.
 func (s *Superseded) String() string {
+	return s.What() + ". " + PrintCommand + " prints the current one"
+}
+
+// What says when and by whom the inventory was superseded, and what differs.
+func (s *Superseded) What() string {
 	const most = 8
 	shown := s.Differences
 	if len(shown) > most {
 		shown = append(shown[:most:most], fmt.Sprint("and ", len(shown)-most, " more"))
 	}
-	return fmt.Sprintf("this inventory was superseded %s: %s. %s prints the current one", s.Run, strings.Join(shown, "; "), PrintCommand)
+	return fmt.Sprintf("this inventory was superseded %s: %s", s.Run, strings.Join(shown, "; "))
 }

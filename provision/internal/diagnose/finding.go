@@ -4,6 +4,8 @@ import (
 	"fmt"
 	"slices"
 	"time"
+
+	"github.com/ha-install/ha-install/provision/internal/advice"
 )
 
 // Component is a static pod or a systemd service, by the name that it has on the host.
@@ -28,11 +30,14 @@ var ControlPlane = []Component{Etcd, APIServer, ControllerManager, Scheduler}
 func (c Component) IsPod() bool { return slices.Contains(ControlPlane, c) }
 
 // Log returns the command that shows the component's log on its host.
-func (c Component) Log() string {
+func (c Component) Log() string { return c.LogCommand().String() }
+
+// LogCommand is Log as a value.
+func (c Component) LogCommand() advice.Command {
 	if c.IsPod() {
-		return fmt.Sprintf("tail /var/log/containers/%s-*_kube-system_*.log", c)
+		return advice.New("tail /var/log/containers/%s-*_kube-system_*.log", string(c))
 	}
-	return fmt.Sprintf("journalctl -u %s.service", c)
+	return advice.New("journalctl -u %s.service", string(c))
 }
 
 // Kind is what a component's words mean. The values appear in the JSON of status.

@@ -12,7 +12,7 @@ import (
 
 	"github.com/ha-install/ha-install/inventory"
 	"github.com/ha-install/ha-install/provision/failure"
-	"github.com/ha-install/ha-install/provision/internal/applied"
+	"github.com/ha-install/ha-install/provision/internal/advice"
 	"github.com/ha-install/ha-install/provision/internal/netplugin"
 	"github.com/ha-install/ha-install/provision/layout"
 	"github.com/ha-install/ha-install/provision/quorum"
@@ -27,33 +27,18 @@ func (f *finder) compare() {
 		if own := f.c.Spec.Endpoint; own != e.From.Endpoint && own != e.To.Endpoint { // not even a repair can use it
 			difference = OtherEndpoint
 		}
-		f.differs(difference, FormerEndpointConflict(e, f.c.EndpointSettings()))
+		f.differs(difference, formerEndpoint(e, f.c.EndpointSettings()))
 	} else if !f.c.IsAdopted() {
 		f.differs(OtherEndpoint, f.otherEndpoint())
 		if !f.Has(OtherEndpoint) {
-			f.differs(OtherBalancers, f.otherBalancers())
+			f.differs(OtherBalancers, mismatchOf(f.otherBalancers()))
 		}
 	}
 	if !f.c.IsAdopted() {
 		f.differs(OtherNetworks, f.otherNetworks())
 	}
-	f.differs(OtherPodNetwork, f.otherPodNetwork())
+	f.differs(OtherPodNetwork, mismatchOf(f.otherPodNetwork()))
 	f.unlistedMasters()
-}
-
-// differs notes a difference, if there is one. It never advises taking the cluster back to a superseded
-// inventory without saying that this is what it would do.
-func (f *finder) differs(s State, refusal *failure.ConflictError) *Finding {
-	if refusal == nil {
-		return nil
-	}
-	if f.Superseded != nil {
-		refusal.Run = fmt.Sprintf("%s > current.yaml, and use that file: this one was superseded %s\n     only to go back on purpose: %s",
-			applied.PrintCommand, f.Superseded.Run, refusal.Run)
-	}
-	found := f.add(s, applied.PrintCommand, *refusal)
-	found.Text = refusal.What + " (" + strings.ReplaceAll(refusal.Why, "\n     ", "; ") + "); run " + strings.ReplaceAll(refusal.Run, "\n     ", "; ")
-	return found
 }
 
 // instead returns what the masters have in place of wanted, or "". A master that was off during a
@@ -71,21 +56,25 @@ func (f *finder) instead(wanted string, of func(Host) string) string {
 // FormerEndpointConflict refuses an inventory that lacks the endpoint to which the cluster is moving. It
 // returns nil if own is that endpoint.
 func FormerEndpointConflict(e *state.EndpointChange, own inventory.EndpointSettings) *failure.ConflictError {
+	return formerEndpoint(e, own).refusal()
+}
+
+func formerEndpoint(e *state.EndpointChange, own inventory.EndpointSettings) *mismatch {
 	if own.Same(e.To) {
 		return nil
 	}
-	refusal := &failure.ConflictError{
-		What: fmt.Sprintf("the endpoint is being changed from %s to %s, but the inventory has %s", e.From, e.To, own),
-		Why:  "this run would take the new endpoint away from its clients",
-		Run:  "write the new endpoint into the inventory, then " + e.NextCommand(),
+	m := &mismatch{
+		what: fmt.Sprintf("the endpoint is being changed from %s to %s, but the inventory has %s", e.From, e.To, own),
+		why:  []string{"this run would take the new endpoint away from its clients"},
+		run:  advice.Say("write the new endpoint into the inventory, then ").Run(nextOf(e)),
 	}
 	if own.Same(e.From) && e.Stage != state.EndpointFinishing {
-		refusal.Run += ". To go back instead, run ha-install migrate endpoint INVENTORY with this inventory"
+		m.run = m.run.Say(". To go back instead, run ").Run(advice.MigrateEndpoint(false)).Say(" with this inventory")
 	}
-	return refusal
+	return m
 }
 
-func (f *finder) otherEndpoint() *failure.ConflictError {
+func (f *finder) otherEndpoint() *mismatch {
 	wanted := f.c.Spec.Endpoint.Address()
 	is := f.instead(wanted, func(h Host) string {
 		server, _ := h.admin()
@@ -101,19 +90,23 @@ func (f *finder) otherEndpoint() *failure.ConflictError {
 	}
 	held := slices.ContainsFunc(f.c.Spec.Hosts, func(ih inventory.Host) bool { return f.Hosts[ih.Name].vip(f.c) != "" })
 	if lb := f.c.Spec.LoadBalancer; lb.Mode == inventory.BalancerMasters && !held && strings.HasPrefix(is, lb.VIP+":") {
-		return VIPElsewhere(lb)
+		return vipElsewhere(lb)
 	}
 	differ, _ := f.networkDifferences() // no migration helps if these differ too
-	return Immutable(append([]string{Difference("spec.endpoint", is, wanted)}, differ...))
+	return immutable(append([]Difference{{endpointField, is, wanted}}, differ...))
 }
 
 // VIPElsewhere refuses to give the masters a VIP that a host outside the inventory holds.
 func VIPElsewhere(lb inventory.LoadBalancer) *failure.ConflictError {
-	return &failure.ConflictError{
-		What: fmt.Sprintf("the inventory wants spec.loadBalancer.mode %s, the cluster has another one", lb.Mode),
-		Why:  "no host of the inventory has keepalived: the holder of " + lb.VIP + " is elsewhere and would keep it",
-		Run: "leave the hosts with role load-balancer in the inventory until apply has removed their balancers. " +
-			"If the cluster has no VIP yet: ha-install migrate endpoint INVENTORY",
+	return vipElsewhere(lb).refusal()
+}
+
+func vipElsewhere(lb inventory.LoadBalancer) *mismatch {
+	return &mismatch{
+		what: fmt.Sprintf("the inventory wants spec.loadBalancer.mode %s, the cluster has another one", lb.Mode),
+		why:  []string{"no host of the inventory has keepalived: the holder of " + lb.VIP + " is elsewhere and would keep it"},
+		run: advice.Say("leave the hosts with role load-balancer in the inventory until apply has removed their balancers. " +
+			"If the cluster has no VIP yet: ").Run(advice.MigrateEndpoint(false)),
 	}
 }
 
@@ -134,7 +127,7 @@ func (f *finder) otherBalancers() *failure.ConflictError {
 	case len(vips) == 0:
 	case !slices.Contains(vips, lb.VIP):
 		return &failure.ConflictError{
-			What: "the inventory has another VIP than the cluster", Why: Difference("spec.loadBalancer.vip", vips[0], cmp.Or(lb.VIP, "none")),
+			What: "the inventory has another VIP than the cluster", Why: Difference{"spec.loadBalancer.vip", vips[0], cmp.Or(lb.VIP, "none")}.String(),
 			Run: "ha-install migrate endpoint INVENTORY, which moves the cluster to the new endpoint" + back,
 		}
 	case answers && !held:
@@ -147,16 +140,16 @@ func (f *finder) otherBalancers() *failure.ConflictError {
 	return nil
 }
 
-func (f *finder) otherNetworks() *failure.ConflictError {
+func (f *finder) otherNetworks() *mismatch {
 	differ, lacksIPv6 := f.networkDifferences()
 	if lacksIPv6 {
-		return InterruptedIPv6()
+		return mismatchOf(InterruptedIPv6())
 	}
-	return Immutable(differ)
+	return immutable(differ)
 }
 
 // networkDifferences also reports whether the inventory lacks the IPv6 that is being added.
-func (f *finder) networkDifferences() (differ []string, lacksIPv6 bool) {
+func (f *finder) networkDifferences() (differ []Difference, lacksIPv6 bool) {
 	n := f.c.Spec.Network
 	for _, field := range []struct {
 		name, wanted string
@@ -167,7 +160,7 @@ func (f *finder) networkDifferences() (differ []string, lacksIPv6 bool) {
 		case f.Has(AddIPv6) && strings.HasPrefix(is, field.wanted+","):
 			lacksIPv6 = true
 		default:
-			differ = append(differ, Difference(field.name, is, field.wanted))
+			differ = append(differ, Difference{field.name, is, field.wanted})
 		}
 	}
 	return differ, lacksIPv6
@@ -186,7 +179,7 @@ func (f *finder) otherPodNetwork() *failure.ConflictError {
 		return netplugin.FlannelPortConflict(running.Flannel, cni.OverlayPort())
 	}
 	if is, wanted := f.API.ciliumPort, strconv.Itoa(cni.OverlayPort()); running.Cilium && is != "" && is != wanted {
-		return netplugin.CiliumConflict([]string{Difference("spec.network.cni.port", is, wanted)})
+		return netplugin.CiliumConflict([]string{Difference{"spec.network.cni.port", is, wanted}.String()})
 	}
 	return nil
 }
@@ -213,10 +206,10 @@ func (f *finder) unlistedMasters() {
 	if len(f.Unlisted) == 0 {
 		return
 	}
-	found := f.differs(UnlistedMaster, &failure.ConflictError{
-		What: "etcd has a member that the inventory lacks: " + strings.Join(f.Unlisted, ", "),
-		Why:  "it runs, and this run would cut it off or leave it with other data",
-		Run:  "add it to the inventory as a master. To drop it, then run ha-install remove INVENTORY " + f.Unlisted[0],
+	found := f.differs(UnlistedMaster, &mismatch{
+		what: "etcd has a member that the inventory lacks: " + strings.Join(f.Unlisted, ", "),
+		why:  []string{"it runs, and this run would cut it off or leave it with other data"},
+		run:  advice.Say("add it to the inventory as a master. To drop it, then run ").Run(advice.New("ha-install remove INVENTORY %s", f.Unlisted[0])),
 	})
 	found.Refusal = asQuorumRefusal{found.Refusal.Error()}
 }
@@ -228,35 +221,4 @@ func (e asQuorumRefusal) Error() string { return e.text }
 
 func (e asQuorumRefusal) Unwrap() error {
 	return &quorum.Error{Verdict: quorum.Verdict{State: quorum.Degraded}, Err: errors.New(e.text)}
-}
-
-// Difference describes a field of the inventory. It names the IPv6 field if only the second of two networks differs.
-func Difference(field, is, want string) string {
-	first, second, _ := strings.Cut(is, ",")
-	wantFirst, wantSecond, _ := strings.Cut(want, ",")
-	if name, network := strings.CutPrefix(field, "spec.network."); network && first == wantFirst {
-		text := fmt.Sprintf("spec.network.ipv6.%s: the cluster has %s, the inventory wants %s", name, cmp.Or(second, "none"), cmp.Or(wantSecond, "none"))
-		if second != "" {
-			text += "; Nodes and Services keep their addresses in it"
-		}
-		return text
-	}
-	return fmt.Sprintf("%s: the cluster has %s, the inventory wants %s", field, is, want)
-}
-
-// Immutable refuses differences in the settings that every certificate, kubeconfig and Service depends
-// on. It returns nil if there are none.
-func Immutable(differ []string) *failure.ConflictError {
-	refusal := &failure.ConflictError{Why: strings.Join(differ, "\n     ")}
-	switch {
-	case len(differ) == 0:
-		return nil
-	case len(differ) == 1 && strings.HasPrefix(differ[0], "spec.endpoint: "):
-		refusal.What, refusal.Run = "the inventory has another endpoint than the cluster", "ha-install migrate endpoint INVENTORY, which moves the cluster there; or set spec.endpoint back"
-	case !slices.ContainsFunc(differ, func(text string) bool { return !strings.Contains(text, ": the cluster has none, ") }):
-		refusal.What, refusal.Run = "the inventory adds IPv6 to a running cluster", "ha-install migrate network INVENTORY, which adds it node by node; or remove spec.network.ipv6"
-	default:
-		refusal.What, refusal.Run = "the inventory changes what a running cluster cannot change", "set these fields back to what the cluster has"
-	}
-	return refusal
 }

@@ -8,6 +8,7 @@ import (
 
 	"github.com/ha-install/ha-install/inventory"
 	"github.com/ha-install/ha-install/provision/failure"
+	"github.com/ha-install/ha-install/provision/internal/advice"
 	"github.com/ha-install/ha-install/provision/internal/applied"
 	"github.com/ha-install/ha-install/provision/layout"
 	"github.com/ha-install/ha-install/provision/pki"
@@ -98,8 +99,8 @@ func Find(c *inventory.Cluster, r Reading, without ...inventory.Host) Found {
 }
 
 // add notes a state. The refusal's last part begins with the command.
-func (f *finder) add(s State, command string, refusal failure.ConflictError) *Finding {
-	f.Findings = append(f.Findings, Finding{State: s, Text: refusal.What + "; run " + refusal.Run, Command: command, Refusal: &refusal})
+func (f *finder) add(s State, command advice.Command, refusal failure.ConflictError) *Finding {
+	f.Findings = append(f.Findings, Finding{State: s, What: refusal.What, Text: refusal.What + "; run " + refusal.Run, Command: command, Refusal: &refusal})
 	return &f.Findings[len(f.Findings)-1]
 }
 
@@ -126,7 +127,7 @@ func (f *finder) values(of func(Host) string) (all []string) {
 
 func (f *finder) release() {
 	if r := f.Applied; r != nil && r.Needs > applied.Level {
-		f.add(NewerRelease, "ha-install version", failure.ConflictError{
+		f.add(NewerRelease, advice.New("ha-install version"), failure.ConflictError{
 			What: "this ha-install is too old for the cluster",
 			Why:  fmt.Sprintf("release %s has stored things on the hosts that this one would damage, according to %s", r.Release, applied.File),
 			Run:  "the same command with ha-install " + r.Release + " or later",
@@ -140,7 +141,8 @@ func (f *finder) restore() {
 		h, answered := f.Hosts[ih.Name]
 		if h.damaged != nil {
 			err := failure.OnHost(ih.Name, h.damaged)
-			f.Findings = append(f.Findings, Finding{State: Restore, Text: "cannot tell whether a restore is unfinished: " + err.Error(), Refusal: err})
+			what := "cannot tell whether a restore is unfinished: " + err.Error()
+			f.Findings = append(f.Findings, Finding{State: Restore, What: what, Text: what, Refusal: err})
 			return
 		}
 		if answered {
@@ -152,12 +154,11 @@ func (f *finder) restore() {
 	if f.Note = n; n == nil {
 		return
 	}
-	command, _, _ := strings.Cut(n.ResumeCommand(), ", ")
+	what := fmt.Sprintf("a %s is unfinished, started by %s at %s (%s): it blocks all other changes to the cluster",
+		n.Verb, n.By, n.Began.UTC().Format("2006-01-02 15:04:05Z"), strings.Join(on, ", "))
 	f.Findings = append(f.Findings, Finding{
-		State: Restore, Command: command,
+		State: Restore, What: what, Text: what + "; run " + n.ResumeCommand(), Command: advice.Resume(n.Verb, n.From),
 		Refusal: cmp.Or(state.RejectAbandonedRestore(f.c, seen), state.UnfinishedRestoreError(*n, strings.Join(on, ", "))),
-		Text: fmt.Sprintf("a %s is unfinished, started by %s at %s (%s): it blocks all other changes to the cluster; run %s",
-			n.Verb, n.By, n.Began.UTC().Format("2006-01-02 15:04:05Z"), strings.Join(on, ", "), n.ResumeCommand()),
 	})
 }
 
@@ -185,20 +186,20 @@ func (f *finder) rotation() {
 	switch {
 	case f.Rotation == nil:
 		if len(f.where(func(h Host) bool { return h.rotation == nil && h.files[layout.RotationFile] != nil })) > 0 {
-			f.add(CARotation, finish, refusal) // which says that the record is damaged
+			f.add(CARotation, advice.New(finish), refusal) // which says that the record is damaged
 		}
 	case f.Rotation.Finishing:
-		f.add(CAFinish, finish, failure.ConflictError{
+		f.add(CAFinish, advice.New(finish), failure.ConflictError{
 			What: "the CAs are being replaced, and the run with --finish was interrupted",
 			Why:  "running members of etcd may trust only the old CAs, and would reject a master with renewed certificates",
 			Run:  finish,
 		})
 	default:
 		old := f.where(func(h Host) bool { _, certificate := h.admin(); return f.Rotation.OfOldCA(certificate) })
-		found := f.add(CARotation, finish, refusal)
+		found := f.add(CARotation, advice.New(finish), refusal)
 		found.Text = "the CAs are being replaced; when all clients are ready, run " + finish
 		if len(old) > 0 {
-			found.Command = begin
+			found.Command = advice.New(begin)
 			found.Text = fmt.Sprintf("the CAs are being replaced, and certificates of the old ones are in use on %s; run %s, and when all clients are ready, %s", strings.Join(old, ", "), begin, finish)
 		}
 	}

@@ -10,6 +10,7 @@ import (
 
 	"github.com/ha-install/ha-install/inventory"
 	"github.com/ha-install/ha-install/provision/failure"
+	"github.com/ha-install/ha-install/provision/internal/advice"
 	"github.com/ha-install/ha-install/provision/internal/applied"
 	"github.com/ha-install/ha-install/provision/layout"
 )
@@ -62,7 +63,9 @@ func (a Absence) String() string {
 }
 
 // Command returns the host to service.
-func (a Absence) Command() string { return "ha-install maintenance end INVENTORY " + a.Host }
+func (a Absence) Command() advice.Command {
+	return advice.New("ha-install maintenance end INVENTORY %s", a.Host)
+}
 
 // DecodeMaintenance returns the zero value for a missing or damaged file.
 func DecodeMaintenance(content []byte) (m Maintenance) {
@@ -102,7 +105,7 @@ func (f *finder) maintenance() {
 			s, why = MasterOut, "this command needs that master, or would take a second one down"
 		}
 		f.Absences, f.Records[MaintenanceFile] = append(f.Absences, a), content
-		f.add(s, a.Command(), failure.ConflictError{What: a.String(), Why: why, Run: a.Command()})
+		f.add(s, a.Command(), failure.ConflictError{What: a.String(), Why: why, Run: a.Command().String()})
 	}
 }
 
@@ -115,7 +118,7 @@ func (f *finder) rebuiltWithout(ih inventory.Host, since time.Time) bool {
 
 func (f *finder) addresses() {
 	if len(f.where(func(h Host) bool { return h.files[AddressChangeFile] != nil })) > 0 {
-		f.add(AddressChange, AddressesCommand, failure.ConflictError{
+		f.add(AddressChange, advice.New(AddressesCommand), failure.ConflictError{
 			What: "a change of the hosts' addresses was interrupted", Why: "hosts may be stopped, or know each other at different addresses",
 			Run: AddressesCommand + ", with the new addresses",
 		})
@@ -127,8 +130,8 @@ func (f *finder) addresses() {
 			moved = append(moved, fmt.Sprintf("%s is set up for %s, and the inventory says %s", m.Name, is, m.IP()))
 		}
 	}
-	if found := (&failure.ConflictError{What: "masters have other addresses than the cluster knows", Why: strings.Join(moved, "\n     "), Run: AddressesCommand}); len(moved) > 0 {
-		f.differs(OtherAddresses, found)
+	if len(moved) > 0 {
+		f.differs(OtherAddresses, &mismatch{"masters have other addresses than the cluster knows", moved, advice.Run(advice.New(AddressesCommand))})
 	}
 }
 

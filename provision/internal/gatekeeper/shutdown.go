@@ -5,6 +5,7 @@ import (
 	"fmt"
 
 	"github.com/ha-install/ha-install/provision/failure"
+	"github.com/ha-install/ha-install/provision/internal/advice"
 	"github.com/ha-install/ha-install/provision/internal/applied"
 	"github.com/ha-install/ha-install/provision/layout"
 )
@@ -50,7 +51,7 @@ func (f *finder) shutdown() {
 	}
 	f.LastShutdown, f.Records[ShutdownFile] = record, content
 	f.LastShutdown.Serial = max(record.Serial, started.Serial+1)
-	f.add(Shutdown, StartCommand, failure.ConflictError{
+	f.add(Shutdown, advice.New(StartCommand), failure.ConflictError{
 		What: fmt.Sprintf("the cluster was shut down %s, and has not been started", record.Run), Why: "its Nodes take no pods", Run: StartCommand,
 	})
 }

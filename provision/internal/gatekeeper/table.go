@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"github.com/ha-install/ha-install/provision/failure"
+	"github.com/ha-install/ha-install/provision/internal/advice"
 	"github.com/ha-install/ha-install/provision/internal/applied"
 )
 
@@ -140,10 +141,12 @@ func Row(verb string) (row []Action) {
 // Finding is a state that the cluster is in.
 type Finding struct {
 	State State
+	What  string // the state in words, without advice
 	// Text is a sentence for status and for warnings. It ends with what to run.
-	Text string
-	// Command leads on, and is a line for a shell.
-	Command string
+	Text    string
+	Command advice.Command // leads on
+	// Ways says how to go on with an inventory that differs from the cluster.
+	Ways    advice.Text
 	Refusal error
 }
 

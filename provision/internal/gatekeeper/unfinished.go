@@ -9,7 +9,7 @@ import (
 
 	"github.com/ha-install/ha-install/inventory"
 	"github.com/ha-install/ha-install/provision/failure"
-	"github.com/ha-install/ha-install/provision/host"
+	"github.com/ha-install/ha-install/provision/internal/advice"
 	"github.com/ha-install/ha-install/provision/internal/keyring"
 	"github.com/ha-install/ha-install/provision/internal/netplugin"
 	"github.com/ha-install/ha-install/provision/layout"
@@ -20,7 +20,7 @@ import (
 func (f *finder) reset() {
 	const command = "ha-install reset INVENTORY"
 	if on := f.where(func(h Host) bool { return h.Marker.TakenDown != "" }); len(on) > 0 {
-		f.add(Reset, command, failure.ConflictError{
+		f.add(Reset, advice.New(command), failure.ConflictError{
 			What: "a reset was interrupted on " + strings.Join(on, ", "), Why: "it was started " + f.Hosts[on[0]].Marker.TakenDown,
 			Run: command + ", which takes the rest of the cluster down",
 		})
@@ -40,9 +40,10 @@ func (f *finder) overtakenByReset() {
 	}
 	reset := f.Findings[slices.IndexFunc(f.Findings, func(x Finding) bool { return x.State == Reset })]
 	for i := range f.Findings {
-		if x := &f.Findings[i]; x.Command != "" && (x.State == Restore || x.State == AddressChange) {
-			what, _, _ := strings.Cut(x.Text, "; run ")
-			x.Text, x.Command, x.Refusal = what+", and then "+reset.Text, reset.Command, reset.Refusal
+		if x := &f.Findings[i]; !x.Command.IsZero() && (x.State == Restore || x.State == AddressChange) {
+			x.Text = x.What + ", and then " + reset.Text
+			x.What += ", and then " + reset.What
+			x.Command, x.Refusal = reset.Command, reset.Refusal
 		}
 	}
 }
@@ -51,7 +52,7 @@ func (f *finder) overtakenByReset() {
 func (f *finder) missedByReset() {
 	const command = "ha-install reset INVENTORY"
 	if name := f.strandedJoiner(); name != "" {
-		f.add(Reset, command, failure.ConflictError{
+		f.add(Reset, advice.New(command), failure.ConflictError{
 			What: name + " had begun to join a cluster whose other masters are gone", Why: "a reset with an older inventory has missed it, or they were reinstalled",
 			Run: command + ", which moves its data aside; then apply, or restore a backup",
 		})
@@ -83,11 +84,11 @@ func (f *finder) upgrade() {
 	})
 	if len(emulated) > 0 {
 		const finalize = "ha-install upgrade finalize INVENTORY"
-		f.add(ReversibleUpgrade, finalize, failure.ConflictError{What: "masters emulate " + emulated[0], Run: finalize + ", or ha-install upgrade back INVENTORY"})
+		f.add(ReversibleUpgrade, advice.New(finalize), failure.ConflictError{What: "masters emulate " + emulated[0], Run: finalize + ", or ha-install upgrade back INVENTORY"})
 	}
 	for _, ih := range f.c.Nodes() {
 		if f.Hosts[ih.Name].upgrading {
-			f.add(Upgrade, command, failure.ConflictError{
+			f.add(Upgrade, advice.New(command), failure.ConflictError{
 				What: "an upgrade of " + ih.Name + " was interrupted", Why: "its components may have mixed versions or be down",
 				Run: command + ", with the inventory of that upgrade: it resumes with " + ih.Name,
 			})
@@ -95,7 +96,7 @@ func (f *finder) upgrade() {
 		}
 	}
 	if versions := f.values(Host.version); len(versions) > 1 {
-		f.add(Upgrade, command, failure.ConflictError{
+		f.add(Upgrade, advice.New(command), failure.ConflictError{
 			What: "an upgrade was interrupted", Why: "the masters run Kubernetes " + strings.Join(versions, " and "),
 			Run: command + ", with the inventory of that upgrade",
 		})
@@ -116,12 +117,17 @@ func (f *finder) endpointChange() {
 	switch e := f.change(); {
 	case e == nil:
 	case e.Stage == state.EndpointMoved:
-		f.add(EndpointMoved, e.NextCommand(), failure.ConflictError{}).Text =
-			fmt.Sprintf("the endpoint has moved from %s to %s; when no client uses the old one, run %s", e.From, e.To, e.NextCommand())
+		found := f.add(EndpointMoved, nextOf(e), failure.ConflictError{What: fmt.Sprintf("the endpoint has moved from %s to %s", e.From, e.To)})
+		found.Text = found.What + "; when no client uses the old one, run " + e.NextCommand()
 	default:
-		f.add(EndpointChange, e.NextCommand(), *InterruptedChange(e)).Text =
-			fmt.Sprintf("the change of the endpoint from %s to %s has not finished; run %s", e.From, e.To, e.NextCommand())
+		found := f.add(EndpointChange, nextOf(e), *InterruptedChange(e))
+		found.What = fmt.Sprintf("the change of the endpoint from %s to %s has not finished", e.From, e.To)
+		found.Text = found.What + "; run " + e.NextCommand()
 	}
+}
+
+func nextOf(e *state.EndpointChange) advice.Command {
+	return advice.MigrateEndpoint(e.Stage != state.EndpointMoving)
 }
 
 // InterruptedChange refuses a verb while a run that changes the endpoint is interrupted.
@@ -151,14 +157,14 @@ func (f *finder) network() {
 		return
 	}
 	if r := f.running(); r.Flannel != nil && r.Cilium {
-		f.add(MoveToCilium, netplugin.MigrateCommand, *r.Conflict(inventory.CNICilium))
+		f.add(MoveToCilium, advice.New(netplugin.MigrateCommand), *r.Conflict(inventory.CNICilium))
 	}
 	dual := f.where(func(h Host) bool { return strings.Contains(h.serviceCIDRs(), ",") })
 	single := f.where(func(h Host) bool { return h.serviceCIDRs() != "" && !strings.Contains(h.serviceCIDRs(), ",") })
 	// The masters get both families before kubeadm-config does.
 	begun := len(dual) > 0 && (len(single) > 0 || f.API != nil && singleServiceNetwork.Match(f.API.config))
 	if begun && !f.c.IsAdopted() || f.API != nil && f.API.addingIPv6 {
-		f.add(AddIPv6, netplugin.MigrateCommand, *InterruptedIPv6())
+		f.add(AddIPv6, advice.New(netplugin.MigrateCommand), *InterruptedIPv6())
 	}
 }
 
@@ -178,13 +184,13 @@ func (f *finder) reboot() {
 		if !unfinished {
 			continue
 		}
-		command := "ha-install reboot INVENTORY"
+		command := advice.Reboot()
 		named = slices.DeleteFunc(named, func(name string) bool { _, listed := f.c.HostByName(name); return !listed })
 		if n := len(named); n > 0 && n < len(f.c.Nodes())+len(inventory.DedicatedBalancers(f.c.Balancers())) {
-			command += " " + host.Quote(named)
+			command = advice.Reboot(named...)
 		}
 		f.Records[RebootFile] = m.is.files[RebootFile]
-		f.add(Reboot, command, failure.ConflictError{What: "a reboot has not finished, and may have left a node cordoned", Run: command})
+		f.add(Reboot, command, failure.ConflictError{What: "a reboot has not finished, and may have left a node cordoned", Run: command.String()})
 		return
 	}
 }
@@ -204,12 +210,12 @@ func (f *finder) keys() {
 	}
 	switch {
 	case waiting:
-		f.add(SecretsKey, beginSecrets, failure.ConflictError{What: "the masters have a new key for Secrets that not all of them use", Run: beginSecrets + ", then " + finishSecrets})
+		f.add(SecretsKey, advice.New(beginSecrets), failure.ConflictError{What: "the masters have a new key for Secrets that not all of them use", Run: beginSecrets + ", then " + finishSecrets})
 	case unsettled:
-		f.add(SecretsKey, finishSecrets, failure.ConflictError{What: "the masters have more than one key for Secrets", Run: finishSecrets})
+		f.add(SecretsKey, advice.New(finishSecrets), failure.ConflictError{What: "the masters have more than one key for Secrets", Run: finishSecrets})
 	}
 	if len(f.where(func(h Host) bool { return keyring.TokensUnsettled(h.files[keyring.PublicPath]) })) > 0 {
-		f.add(TokenKey, finishTokens, failure.ConflictError{}).Text =
-			"the key for service accounts is being replaced; when all clients have new tokens, run " + finishTokens
+		found := f.add(TokenKey, advice.New(finishTokens), failure.ConflictError{What: "the key for service accounts is being replaced"})
+		found.Text = found.What + "; when all clients have new tokens, run " + finishTokens
 	}
 }

@@ -23,7 +23,7 @@ func TestTheLaterOfAResetAndARecoveryLeadsOn(t *testing.T) {
 			Marker: state.Marker{Cluster: "prod", Established: true, TakenDown: takenDown},
 			Note:   &state.RestoreNote{Verb: "recover", Began: time.Date(2026, 5, 1, 12, 0, 0, 0, time.UTC)},
 		}}})
-		if refusal := Admit("apply", found).Refusal; refusal == nil || !strings.Contains(refusal.Error(), want) || found.Findings[0].Command != want {
+		if refusal := Admit("apply", found).Refusal; refusal == nil || !strings.Contains(refusal.Error(), want) || found.Findings[0].Command.String() != want {
 			t.Errorf("reset %q: %v, %+v; want %s", takenDown, refusal, found.Findings, want)
 		}
 	}

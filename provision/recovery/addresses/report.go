@@ -56,7 +56,7 @@ func (c *change) report() phase.Phase {
 		}
 		for _, f := range c.Admission().Findings {
 			if f.State > gatekeeper.Reset {
-				text += "\nnext: " + f.Command
+				text += "\nnext: " + f.Command.String()
 			}
 		}
 		if !c.applies() {
