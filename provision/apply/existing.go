@@ -20,6 +20,7 @@ import (
 	"github.com/ha-install/ha-install/provision/failure"
 	"github.com/ha-install/ha-install/provision/gate"
 	"github.com/ha-install/ha-install/provision/host"
+	"github.com/ha-install/ha-install/provision/internal/kubeletflags"
 	"github.com/ha-install/ha-install/provision/internal/repoint"
 	"github.com/ha-install/ha-install/provision/internal/safeguard"
 	"github.com/ha-install/ha-install/provision/kube"
@@ -198,7 +199,7 @@ func refuseRenamedNodes(ctx context.Context, k *node.Kit, client *kube.Client) e
 		if slices.ContainsFunc(nodes.Items, func(n corev1.Node) bool { return n.Name == ih.Name }) {
 			continue
 		}
-		address := corev1.NodeAddress{Type: corev1.NodeInternalIP, Address: ih.IP().String()}
+		address := corev1.NodeAddress{Type: corev1.NodeInternalIP, Address: kubeletflags.NodeAddress(ih).String()}
 		for _, n := range nodes.Items {
 			// A restore may bring back the dead Node of an earlier host with this address.
 			if (ih.HasHostname(n.Name) || kube.NodeState(&n) == "Ready") && slices.Contains(n.Status.Addresses, address) {

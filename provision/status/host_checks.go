@@ -12,6 +12,7 @@ import (
 	"github.com/ha-install/ha-install/provision/internal/declared"
 	"github.com/ha-install/ha-install/provision/internal/gatekeeper"
 	"github.com/ha-install/ha-install/provision/internal/handedit"
+	"github.com/ha-install/ha-install/provision/internal/kubeletflags"
 	"github.com/ha-install/ha-install/provision/internal/look"
 	"github.com/ha-install/ha-install/provision/internal/staticpod"
 	"github.com/ha-install/ha-install/provision/kube"
@@ -101,6 +102,7 @@ func (c *hostChecks) files(ctx context.Context, h host.Reader) {
 	c.check("what its next boot needs", func() (err error) { st.gaps, err = declared.Inspect(ctx, h, cluster, c.ih); return err })
 	if c.ih.Role != inventory.RoleLoadBalancer {
 		c.check("its settings", func() (err error) { st.edits, err = c.configs.OnNode(ctx, h, c.ih); return err })
+		c.check("its kubelet's address", func() (err error) { st.nodeIPIsSet, err = kubeletflags.HasInternalAddress(ctx, h, c.ih); return err })
 	}
 	if master {
 		c.check("its certificates", func() (err error) { st.damaged, err = readDamagedFiles(ctx, h); return err })

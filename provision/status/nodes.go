@@ -10,6 +10,7 @@ import (
 	"github.com/ha-install/ha-install/inventory"
 	"github.com/ha-install/ha-install/provision/internal/diagnose"
 	"github.com/ha-install/ha-install/provision/internal/gatekeeper"
+	"github.com/ha-install/ha-install/provision/internal/kubeletflags"
 	"github.com/ha-install/ha-install/provision/internal/unlisted"
 	"github.com/ha-install/ha-install/provision/kube"
 	"github.com/ha-install/ha-install/provision/node"
@@ -61,11 +62,20 @@ func compareNodes(st *Status, c *inventory.Cluster, nodes []corev1.Node) {
 			lacksNetwork: kube.LacksNetwork(n) && c.Spec.Network.CNI.Managed(),
 			cordoned:     n.Spec.Unschedulable,
 		}
-		i := slices.IndexFunc(n.Status.Addresses, func(a corev1.NodeAddress) bool { return a.Type == corev1.NodeInternalIP })
-		if i >= 0 && n.Status.Addresses[i].Address != ih.IP().String() && !c.IsAdopted() { // an adopted kubelet may choose its own
-			h.nodeFacts.otherAddress = n.Status.Addresses[i].Address
+		if !h.nodeIPIsSet && kubeletflags.NodeAddress(ih) == ih.IP() && !c.IsAdopted() { // an adopted kubelet may choose its own
+			h.nodeFacts.otherAddress = otherAddress(n, ih)
 		}
 	}
+}
+
+// otherAddress returns the Node's internal address, unless that is the host's. It shows a move only if the kubelet
+// is meant to have the host's address, and lacks the flag: a cloud's controller or /etc/default/kubelet may overrule that.
+func otherAddress(n *corev1.Node, ih inventory.Host) string {
+	i := slices.IndexFunc(n.Status.Addresses, func(a corev1.NodeAddress) bool { return a.Type == corev1.NodeInternalIP })
+	if i < 0 || n.Status.Addresses[i].Address == ih.IP().String() {
+		return ""
+	}
+	return n.Status.Addresses[i].Address
 }
 
 // takesPods ignores the taints by which Kubernetes marks a fault or a cordon, which have their own lines.

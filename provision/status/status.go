@@ -179,6 +179,7 @@ type HostStatus struct {
 	// damagedForKubelet lists those of kubeletFiles that do not parse.
 	damagedForKubelet []string
 	nodeFacts         nodeFacts
+	nodeIPIsSet       bool     // its kubelet has a flag with its internal address
 	logs              hostLogs // read only if the host has symptoms
 }
 

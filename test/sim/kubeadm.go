@@ -92,7 +92,7 @@ func (h *Host) register() {
 		}
 		node := corev1.Node{ObjectMeta: metav1.ObjectMeta{Labels: labels, Annotations: map[string]string{"flannel.alpha.coreos.com/kube-subnet-manager": "true"}}}
 		node.Status.Conditions = []corev1.NodeCondition{{Type: corev1.NodeReady, Status: corev1.ConditionTrue}}
-		node.Status.Addresses = []corev1.NodeAddress{{Type: corev1.NodeInternalIP, Address: h.address}, {Type: corev1.NodeHostName, Address: h.name}}
+		node.Status.Addresses = []corev1.NodeAddress{{Type: corev1.NodeInternalIP, Address: h.nodeIP()}, {Type: corev1.NodeHostName, Address: h.name}}
 		node.Spec.PodCIDRs, h.RegisteredWith = h.podCIDRs(), h.unit("kubelet.service").Flags
 		h.addIPv6(&node)
 		h.awaitNetwork(&node)

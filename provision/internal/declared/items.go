@@ -50,7 +50,8 @@ type Found struct {
 	record string // see joinedFiles
 }
 
-var pauseImage = regexp.MustCompile(`[^\s"']*/pause:[^\s"']*`)
+// pauseImage matches that setting alone, because spec.containerd may name other images.
+var pauseImage = regexp.MustCompile(`\bsandbox = ["'][^\s"']*/pause:[^\s"']*["']`)
 
 // unknown stands for a value that only the hosts have.
 const unknown = "unknown"

@@ -83,6 +83,9 @@ func hostOf(ih inventory.Host, files map[string][]byte, recorded []netip.Addr) m
 	if !hostfiles.HasHeader(files[templates.KeepalivedPath]) {
 		delete(files, templates.KeepalivedPath)
 	}
+	if kubeletflags.NodeAddress(ih) != ih.IP() { // the flag is that of another network card
+		delete(files, kubeletflags.File)
+	}
 	if chain, err := certutil.ParseCertsPEM(files[certs.KubeletClient]); err == nil {
 		m.name = strings.TrimPrefix(chain[0].Subject.CommonName, "system:node:")
 	} else if found := routerName.FindSubmatch(files[templates.KeepalivedPath]); found != nil {

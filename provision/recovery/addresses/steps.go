@@ -16,6 +16,7 @@ import (
 	"github.com/ha-install/ha-install/provision/etcd"
 	"github.com/ha-install/ha-install/provision/internal/gatekeeper"
 	"github.com/ha-install/ha-install/provision/internal/hold"
+	"github.com/ha-install/ha-install/provision/internal/kubeletflags"
 	"github.com/ha-install/ha-install/provision/internal/rejoin"
 	"github.com/ha-install/ha-install/provision/internal/repoint"
 	"github.com/ha-install/ha-install/provision/internal/workload"
@@ -183,7 +184,7 @@ func usesHostNetwork(p corev1.Pod, nodes []string) bool {
 func nodeHasAddress(k *node.Kit, ih inventory.Host) phase.Phase {
 	has := phase.Check{Name: "Node " + ih.Name + " to have its new address", Run: k.WithAPI(func(ctx context.Context, client *kube.Client) error {
 		n, err := client.CoreV1().Nodes().Get(ctx, ih.Name, metav1.GetOptions{})
-		if err == nil && !slices.Contains(n.Status.Addresses, corev1.NodeAddress{Type: corev1.NodeInternalIP, Address: ih.IP().String()}) {
+		if err == nil && kubeletflags.NodeAddress(ih) == ih.IP() && !slices.Contains(n.Status.Addresses, corev1.NodeAddress{Type: corev1.NodeInternalIP, Address: ih.IP().String()}) {
 			return fmt.Errorf("it has %v", n.Status.Addresses)
 		}
 		return err
