@@ -20,6 +20,7 @@ import (
 	"github.com/ha-install/ha-install/provision/host"
 	"github.com/ha-install/ha-install/provision/sshconn"
 	"github.com/ha-install/ha-install/test/sshd"
+	"github.com/ha-install/ha-install/test/stopwatch"
 )
 
 func TestUnknownHostKeyStopsBeforeAnyCommand(t *testing.T) {
@@ -296,11 +297,7 @@ func TestRunIsSentOnce(t *testing.T) {
 func TestHungPeerIsGivenUp(t *testing.T) {
 	h, s := dial(t, sshd.Options{}, "root") // keep-alive every second
 	s.Freeze()
-	began := time.Now()
-	must[[]byte](t)(h.Query(testContext(t), "true"))
-	if took := time.Since(began); took > 10*time.Second {
-		t.Errorf("it took %s", took)
-	}
+	stopwatch.Within(t, 10*time.Second, "the query", func() { must[[]byte](t)(h.Query(testContext(t), "true")) })
 	if s.Connections() != 2 {
 		t.Errorf("%d connections", s.Connections())
 	}
@@ -310,17 +307,14 @@ func TestContextEndsACommand(t *testing.T) {
 	h, s := dial(t, sshd.Options{}, "root")
 	for _, hung := range []bool{false, true} {
 		ctx, cancel := context.WithTimeout(testContext(t), 200*time.Millisecond)
-		began := time.Now()
 		if hung {
 			s.Freeze()
 		}
-		_, err := h.Query(ctx, "sleep", "30")
+		var err error
+		stopwatch.Within(t, 5*time.Second, "hung "+strconv.FormatBool(hung)+": the query", func() { _, err = h.Query(ctx, "sleep", "30") })
 		cancel()
 		if !errors.Is(err, context.DeadlineExceeded) || !strings.HasPrefix(err.Error(), "cp-1: ") {
 			t.Errorf("hung %v: %v", hung, err)
-		}
-		if took := time.Since(began); took > 5*time.Second {
-			t.Errorf("hung %v: it took %s", hung, took)
 		}
 	}
 }

@@ -27,19 +27,19 @@ func row(t *testing.T, v quorum.Verdict, name string) quorum.Member {
 }
 
 // eventually polls until ok accepts the verdict.
-func eventually(t *testing.T, m *etcd.Members, within time.Duration, what string, ok func(quorum.Verdict) bool) quorum.Verdict {
+func eventually(t *testing.T, m *etcd.Members, within time.Duration, what string, ok func(quorum.Verdict) bool) (v quorum.Verdict) {
 	t.Helper()
-	began := time.Now()
+	began, stalled := time.Now(), time.Duration(0)
 	for {
-		v := m.Probe(bg, etcd.Options{})
+		stalled += stopwatch.Stalls(func() { v = m.Probe(bg, etcd.Options{}) })
 		if ok(v) {
 			t.Logf("%s: after %s", what, time.Since(began).Round(time.Millisecond))
 			return v
 		}
-		if time.Since(began) > within {
+		if time.Since(began)-stalled > within {
 			t.Fatalf("%s: not within %s; now %s %v %+v", what, within, v.State, v.Reasons, v.Members)
 		}
-		time.Sleep(100 * time.Millisecond)
+		stalled += stopwatch.Stalls(func() { time.Sleep(100 * time.Millisecond) })
 	}
 }
 

@@ -8,6 +8,7 @@ import (
 
 	"github.com/ha-install/ha-install/provision/etcd"
 	"github.com/ha-install/ha-install/provision/quorum"
+	"github.com/ha-install/ha-install/test/stopwatch"
 )
 
 func TestGateOfThreeHealthyMembers(t *testing.T) {
@@ -17,23 +18,19 @@ func TestGateOfThreeHealthyMembers(t *testing.T) {
 	c.Ready(m)
 
 	fresh := c.Connect()
+	var v quorum.Verdict
+	gate := func() {
+		var err error
+		if v, err = fresh.Gate(context.Background(), quorum.Want{Voters: 3, AllHealthy: true}, time.Minute); err != nil {
+			t.Fatal(err)
+		}
+	}
 	began := time.Now()
-	v, err := fresh.Gate(context.Background(), quorum.Want{Voters: 3, AllHealthy: true}, 10*time.Second)
-	if err != nil {
-		t.Fatal(err)
-	}
-	first := time.Since(began)
-	began = time.Now()
-	if _, err = fresh.Gate(context.Background(), quorum.Want{Voters: 3, AllHealthy: true}, 10*time.Second); err != nil {
-		t.Fatal(err)
-	}
-	t.Logf("first gate %s, second %s", first, time.Since(began))
-	if first < quorum.ElectionTimeout || first > 5*time.Second {
+	stopwatch.Within(t, 5*time.Second, "the first gate", gate)
+	if first := time.Since(began); first < quorum.ElectionTimeout {
 		t.Errorf("the first gate took %s, it must span %s", first, quorum.ElectionTimeout)
 	}
-	if second := time.Since(began); second >= first {
-		t.Errorf("the second gate took %s, the first %s: it did not reuse its samples", second, first)
-	}
+	stopwatch.Within(t, quorum.ElectionTimeout, "the second gate, which reuses the samples,", gate)
 	var b bytes.Buffer
 	if err := quorum.Render(&b, v, nil); err != nil {
 		t.Fatal(err)

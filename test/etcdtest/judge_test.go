@@ -16,7 +16,6 @@ import (
 // on time, whichever members do not answer.
 func TestJudgeIsRightAndInTime(t *testing.T) {
 	t.Parallel()
-	const budget = 4200 * time.Millisecond
 	for _, row := range []struct {
 		name  string
 		fault func(c *Cluster, leader, second, third *Member)
@@ -39,24 +38,67 @@ func TestJudgeIsRightAndInTime(t *testing.T) {
 	} {
 		t.Run(row.name, func(t *testing.T) {
 			t.Parallel()
-			stopwatch.WithinAfter(t, budget+300*time.Millisecond, "the verdict", func() func() {
+			for try := 1; ; try++ {
 				c := Start(t, 3)
 				leader := c.Member(c.Ready(c.Connect()).LeaderName)
 				others := slices.DeleteFunc(slices.Clone(c.Members), func(m *Member) bool { return m == leader })
 				row.fault(c, leader, others[0], others[1])
 				if !strings.HasSuffix(row.name, "just now") {
-					time.Sleep(3 * time.Second) // long enough for an election
+					awaitElection(t, c)
 				}
-				return func() {
-					ctx, cancel := context.WithTimeout(bg, budget)
-					defer cancel()
-					v := c.Connect().ProbeSettled(ctx, etcd.Options{ReadOnly: true, Disk: true, Inputs: true})
-					hit := slices.DeleteFunc(slices.Clone(v.Members), func(m quorum.Member) bool { return m.State != row.is })
-					if v.State != row.state || len(hit) != row.hit {
-						t.Errorf("%s (%v), %d are %s; want %s, %d\n%+v", v.State, v.Reasons, len(hit), row.is, row.state, row.hit, v.Members)
-					}
+				v, stalled := judge(t, c)
+				hit := slices.DeleteFunc(slices.Clone(v.Members), func(m quorum.Member) bool { return m.State != row.is })
+				if v.State == row.state && len(hit) == row.hit {
+					return
 				}
-			})
+				// The product's deadlines pass during a stall, and a member that is late then is rightly called hung.
+				if stalled <= verdictMargin || try == 5 {
+					t.Fatalf("%s (%v), %d are %s; want %s, %d; stalls of %s\n%+v", v.State, v.Reasons, len(hit), row.is, row.state, row.hit, stalled, v.Members)
+				}
+				t.Logf("try %d proves nothing: %s (%v) after stalls of %s", try, v.State, v.Reasons, stalled)
+				for _, m := range c.Members {
+					m.Stop()
+				}
+			}
 		})
+	}
+}
+
+const (
+	verdictBudget = 4200 * time.Millisecond
+	verdictMargin = 300 * time.Millisecond
+)
+
+// judge fails the test if the verdict is late.
+func judge(t *testing.T, c *Cluster) (v quorum.Verdict, stalled time.Duration) {
+	t.Helper()
+	stalled = stopwatch.Stalls(func() {
+		stopwatch.Within(t, verdictBudget+verdictMargin, "the verdict", func() {
+			ctx, cancel := context.WithTimeout(bg, verdictBudget)
+			defer cancel()
+			v = c.Connect().ProbeSettled(ctx, etcd.Options{ReadOnly: true, Disk: true, Inputs: true})
+		})
+	})
+	return v, stalled
+}
+
+// awaitElection waits until the running members follow one of them, or nobody if they are no majority.
+// It asks the servers themselves, and not the code under test.
+func awaitElection(t *testing.T, c *Cluster) {
+	t.Helper()
+	running := slices.DeleteFunc(slices.Clone(c.Members), func(m *Member) bool { return m.etcd == nil })
+	allFollow := func(id quorum.MemberID) bool {
+		return !slices.ContainsFunc(running, func(m *Member) bool { return quorum.MemberID(m.etcd.Server.Leader()) != id })
+	}
+	settled := func() bool {
+		if len(running) <= len(c.Members)/2 {
+			return allFollow(0)
+		}
+		return slices.ContainsFunc(running, func(m *Member) bool { return allFollow(m.ID()) })
+	}
+	for began := time.Now(); !settled(); time.Sleep(100 * time.Millisecond) {
+		if time.Since(began) > time.Minute {
+			t.Fatal("the election does not end")
+		}
 	}
 }

@@ -29,3 +29,17 @@ func TestOnlyLateWorkFails(t *testing.T) {
 		})
 	}
 }
+
+// The machine lets the process run for only a quarter of the time.
+func TestStallsDoNotCountButWaitsDo(t *testing.T) {
+	busy := func(d time.Duration) <-chan time.Time { return time.After(4 * d) }
+	for takes, fails := range map[time.Duration]bool{3900 * time.Millisecond: false, 4100 * time.Millisecond: true} {
+		fakeclock.Run(t, func(t *testing.T) {
+			got := &verdict{TB: t}
+			within(got, time.Second, "the work", busy, func() { time.Sleep(takes) })
+			if got.failed != fails {
+				t.Errorf("work of %s: failed %t", takes, got.failed)
+			}
+		})
+	}
+}
