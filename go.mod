@@ -2,6 +2,8 @@ module github.com/ha-install/ha-install
 
 go 1.26.0
 
+toolchain go1.26.8
+
 require (
 	charm.land/bubbletea/v2 v2.1.1
 	filippo.io/age v1.3.2

@@ -9,7 +9,7 @@ fetches && exit 0
 command -v go >/dev/null || ./test/deps.sh go
 fetches && exit 0
 
-wanted=$(sed -n 's/^go //p' go.mod)
+wanted=$(sed -n 's/^toolchain go//p' go.mod)
 toolchain=golang.org/toolchain@v0.0.1-go$wanted.linux-$(dpkg --print-architecture)
 echo "installing Go $wanted in $1"
 mkdir -p "$1"

@@ -13,7 +13,7 @@ jobs:
       packages: write # for the image
       id-token: write # for a signature without a key
     steps:
-      - uses: actions/checkout@11bd71901bbe5b1630ceea73d27597364c9af683 # v4.2.2
+      - uses: actions/checkout@3d3c42e5aac5ba805825da76410c181273ba90b1 # v7.0.1
         with:
           persist-credentials: false
           fetch-depth: 0 # the version comes from the tag
