@@ -30,7 +30,7 @@ RECORD := go run ./test/record/cmd/record
 # Bundles have packages for this machine's distribution, or for these.
 DISTRIBUTIONS ?= $(HA_INSTALL_LAB_DISTRIBUTION)
 
-.PHONY: help go browser build lint vulncheck test test-packages test-workflows test-everywhere walks e2e e2e-long e2e-overdue conformance bench demo lab-up lab-down lab-ssh lab-status bundle tenants deps clean
+.PHONY: help go browser build lint vulncheck test test-packages test-workflows test-rest test-everywhere walks e2e e2e-long e2e-overdue conformance bench demo lab-up lab-down lab-ssh lab-status bundle tenants deps clean
 
 help: ## Show the targets
 	@awk -F':.*## ' '/^[a-z0-9-]+:.*## /{printf "  %-12s %s\n", $$1, $$2}' $(MAKEFILE_LIST)
@@ -88,7 +88,7 @@ vulncheck: go ## Known vulnerabilities in the code that the program calls; needs
 	@$(HA_INSTALL_CACHE)/govulncheck/govulncheck $(if $(VULNDB),-db $(VULNDB)) ./cmd/ha-install || { code=$$?; \
 		[ $$code = 3 ] || echo "Nothing was checked. If the database cannot be reached, name a copy: make vulncheck VULNDB=file:///DIR" >&2; exit $$code; }
 
-test: go ## Unit, golden, architecture and in-process tests; no lab
+test: go ## Unit, golden, architecture and in-process tests, with a few kills of each workflow; no lab
 	@./test/deps.sh tests
 	@$(MAKE) --no-print-directory -j2 --output-sync=target test-packages test-workflows
 
@@ -96,23 +96,32 @@ test: go ## Unit, golden, architecture and in-process tests; no lab
 # cores, slowest first. -s cuts link time by a third, and GOGC=400 by another tenth.
 # Vet is off because make lint runs it, and the two runs would share no results.
 test-packages:
-	GOGC=400 go test -vet=off -ldflags=-s -p $$((2 * $$(nproc))) ./test/etcdtest ./provision/sshhost ./provision/kube ./provision/quorum \
+	GOGC=400 go test -vet=off -ldflags=-s -timeout 60m -p $$((2 * $$(nproc))) ./test/etcdtest ./provision/sshhost ./provision/kube ./provision/quorum \
 		$$(go list ./... | sed 's|^$(MODULE)|.|' | grep -vxF $(addprefix -e ,$(SIMULATED)))
 
 # The simulator interrupts workflows at cut points and calls, on a fake clock. Print
 # a summary, or on failure all but the passes. GOGC=400 saves a tenth of the CPU time and
 # needs less than 1.3 GB of memory. The simulated hosts' many handshakes do without post-quantum keys.
 WORKFLOWS = log=$$(mktemp) && trap 'rm -f "$$log"' EXIT && \
-	if GOGC=400 GODEBUG=tlsmlkem=0 $(1) go test -vet=off -ldflags=-s -timeout 60m -parallel $$((4 * $$(nproc))) $(SIMULATED) -v >"$$log" 2>&1; then grep -E 'killed at|different calls|^ok' "$$log"; else grep -vE '^=== |^ *--- PASS|killed at [0-9]+ of|reading response body' "$$log"; exit 1; fi
+	if GOGC=400 GODEBUG=tlsmlkem=0 $(1) go test -vet=off -ldflags=-s -timeout 60m -parallel $$((4 * $$(nproc))) $(SIMULATED) $(2) -v >"$$log" 2>&1; then grep -E 'killed at|different calls|^ok' "$$log"; else grep -vE '^=== |^ *--- PASS|killed at [0-9]+ of|reading response body' "$$log"; exit 1; fi
 
-# A sample of the cut points, at low priority so that tests with real servers go first.
+# What make test skips and test-rest runs: the longest tests, and the subtest "rest" of scenario.Workflow.Everywhere.
+# One pattern selects both, so a test that it does not match is still in make test.
+REST := ResumedJoin|MachineVerbsKilled|EachDeclaredItem|StatusNamesAWayOut|Among(OtherVerbs|Faults)|StoppedAnywhere/^rest$$|StoppedAnywhere/./^rest$$
+
+# A sample of the cut points, at a lower priority so that tests with real servers go first.
 # Each commit that changes the workflows gets another sample.
 HA_INSTALL_SAMPLE ?= $(shell git rev-parse --short=8 HEAD:provision 2>/dev/null)
 test-workflows:
 	@echo "the kill points are those of HA_INSTALL_SAMPLE=$(HA_INSTALL_SAMPLE)"
-	@$(call WORKFLOWS,HA_INSTALL_SAMPLE=$(HA_INSTALL_SAMPLE) nice -n 15)
+	@$(call WORKFLOWS,HA_INSTALL_SAMPLE=$(HA_INSTALL_SAMPLE) nice -n 5,-skip '$(REST)')
 
-test-everywhere: ## The same with every workflow killed at every point: minutes
+test-rest: go ## What make test leaves to CI: more kills, the other faults, and the longest sequences
+	@./test/deps.sh tests
+	@echo "the kill points are those of HA_INSTALL_SAMPLE=$(HA_INSTALL_SAMPLE)"
+	@$(call WORKFLOWS,HA_INSTALL_SAMPLE=$(HA_INSTALL_SAMPLE),-run '$(REST)')
+
+test-everywhere: ## The simulator's tests, with every workflow killed at every point: minutes
 	@$(call WORKFLOWS,HA_INSTALL_EVERYWHERE=2)
 
 WALKS ?= 300
@@ -226,10 +235,11 @@ conformance-upstream: lab-deps build ## The conformance suite, with upstream's o
 	go run ./test/software -conformance
 	HA_INSTALL_LAB_SOFTWARE=upstream ./test/suite.sh -timeout 3h ./test/e2e -suite conformance -focus '$(or $(FOCUS),.)' -run TestCluster
 
-patches: build ## Write the releases of Kubernetes that are newer than the tested ones to bin/patches.md; needs internet
+patches: build ## Write the releases of Kubernetes and of Go that are newer than ours to bin/patches.md; needs internet
 	@./test/deps.sh patches
 	set -o pipefail; bin/ha-install versions -o json | \
 		jq -r '.upstream[] | select(.newest and .newest != .tested) | "- [ ] Kubernetes \(.newest); tested is \(.tested // "no release of that minor")"' | tee bin/patches.md
+	set -o pipefail; ./test/go-patch.sh | tee -a bin/patches.md
 
 bench: build lab-up ## Side by side with kubeadm by hand, in one run
 	go run ./test/software -tested 3

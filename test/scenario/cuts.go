@@ -189,36 +189,59 @@ const shards = 3
 
 // Everywhere kills the workflow after every change and reruns it, alternately at once and much
 // later. It also injects a sample of the other faults. Without -everywhere it tries only a few.
+//
+// The subtest "first" has two of the kills, and "rest" all other runs. The Makefile selects by these names.
 func (f Workflow) Everywhere(t *testing.T) {
 	if about := f.About; *callsFlag != "" {
 		f.About = func(c sim.Call) bool { return strings.Contains(c.Name, *callsFlag) && (about == nil || about(c)) }
 	}
 	trace, want, points := f.Undisturbed(t)
-	var runs []func(*testing.T)
-	kills := SamplePoints(points)
-	for i, p := range kills {
+	var mu sync.Mutex
+	killed, injected, struck := 0, 0, map[sim.Fault]int{}
+	var kills []func(*testing.T)
+	for i, p := range SamplePoints(points) {
 		if i%2 > 0 {
 			p.later = muchLater
 		}
-		runs = append(runs, func(t *testing.T) { f.ResumeFrom(t, p, want) })
+		kills = append(kills, func(t *testing.T) {
+			f.ResumeFrom(t, p, want)
+			mu.Lock()
+			defer mu.Unlock()
+			killed++
+		})
 	}
-	var mu sync.Mutex
-	struck := map[sim.Fault]int{}
-	faults, told := FaultsOf(trace), fmt.Sprintf("%s: killed at %d of %d points", f.Name, len(kills), len(points))
-	for _, fault := range []sim.Fault{sim.Fails, sim.Disconnects, sim.Reboots, sim.EtcdDies, sim.Isolates, sim.BreaksDisk, sim.KillsStep} {
+	first, rest := splitOffTwo(kills)
+	faults := FaultsOf(trace)
+	for fault := sim.Fails; fault <= sim.KillsStep; fault++ {
 		for _, cut := range Sample(faults[fault], FaultsPerKind()) {
-			runs = append(runs, func(t *testing.T) {
+			rest = append(rest, func(t *testing.T) {
 				hit := f.CutAt(t, cut, want)
 				mu.Lock()
 				defer mu.Unlock()
-				if hit {
+				if injected++; hit {
 					struck[fault]++
 				}
 			})
 		}
 	}
-	t.Run("all", func(t *testing.T) {
-		for shard := range shards {
+	t.Run("first", inShards(first))
+	t.Run("rest", inShards(rest))
+	told := fmt.Sprintf("%s: killed at %d of %d points", f.Name, killed, len(points))
+	for fault := sim.Fails; fault <= sim.KillsStep; fault++ {
+		if n := len(faults[fault]); n > 0 && injected > 0 {
+			told += fmt.Sprintf("; %s: %d of %d", fault, struck[fault], n)
+		}
+	}
+	t.Log(told)
+	missed := len(faults) == 0 || injected > 0 && len(struck) == 0
+	if (len(points) < 2 || missed) && *callsFlag == "" {
+		t.Error("the workflow made no change to be killed after, or no fault has struck it")
+	}
+}
+
+func inShards(runs []func(*testing.T)) func(*testing.T) {
+	return func(t *testing.T) {
+		for shard := range min(shards, len(runs)) {
 			t.Run(fmt.Sprint(shard), func(t *testing.T) {
 				t.Parallel()
 				for i := shard; i < len(runs); i += shards {
@@ -226,14 +249,6 @@ func (f Workflow) Everywhere(t *testing.T) {
 				}
 			})
 		}
-	})
-	for fault := sim.Fails; fault <= sim.KillsStep; fault++ {
-		if n := len(faults[fault]); n > 0 {
-			told += fmt.Sprintf("; %s: %d of %d", fault, struck[fault], n)
-		}
-	}
-	if t.Log(told); (len(points) < 2 || len(struck) == 0) && *callsFlag == "" {
-		t.Error("the workflow made no change to be killed after, or no fault has struck it")
 	}
 }
 

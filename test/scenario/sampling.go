@@ -49,6 +49,21 @@ func SamplePoints[T any](all []T) []T {
 	return few
 }
 
+// splitOffTwo takes one element from each half, chosen by HA_INSTALL_SAMPLE. Of FewPoints, one has an odd index
+// and one an even index, so that both delays of a rerun are among them.
+func splitOffTwo[T any](all []T) (two, rest []T) {
+	half := max(1, len(all)/2)
+	place := int(sha256.Sum256([]byte(os.Getenv("HA_INSTALL_SAMPLE")))[FewPoints]) % half
+	for i, one := range all {
+		if i == place || i == place+half {
+			two = append(two, one)
+		} else {
+			rest = append(rest, one)
+		}
+	}
+	return two, rest
+}
+
 // SampleSize returns n with -everywhere, else at most 4.
 func SampleSize(n int) int {
 	if all, _ := Everywhere(); all {
