@@ -72,6 +72,7 @@ func addonsMeetLiveObjects(t *testing.T) {
 		ha(t, "apply", path).want(t, 0)
 		wantText(t, "after "+change, get("deployment/web", ".spec.replicas")+get("configmap/settings", ".data.other"), "1b")
 	}
+	kubectl(t, "-n", "live", "autoscale", "deployment", "web", "--min", "2", "--max", "3")
 	kubectlShell(t, `$k -n live patch deployment web --subresource scale --field-manager kube-controller-manager --type merge -p '{"spec":{"replicas":2}}'`)
 	wantNothingToApply(t, path, "after an autoscaler")
 
@@ -85,4 +86,8 @@ func addonsMeetLiveObjects(t *testing.T) {
 	wantPrinted(t, ha(t, "plan", path), 2, "+  word: second", "Job live/load  is deleted and created anew")
 	ha(t, "apply", path).want(t, 0)
 	wantText(t, "in the end", get("job/load", ".spec.template.spec.hostname")+get("shelf/a", ".spec.backup")+get("deployment/web", ".spec.replicas"), "seconddaily2")
+
+	kubectl(t, "-n", "live", "delete", "hpa", "web")
+	ha(t, "apply", path).want(t, 0)
+	wantText(t, "without the autoscaler", get("deployment/web", ".spec.replicas"), "1")
 }
