@@ -5,7 +5,6 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
-	"net"
 	"slices"
 	"strings"
 	"time"
@@ -217,7 +216,7 @@ func (f *drillFlags) runScenarios(c *cobra.Command, cluster *inventory.Cluster, 
 		return drill.Report{}, err
 	}
 	defer s.Close()
-	s.Operator = &net.Dialer{}
+	s.Operator = cli.LocalDialer(c.Context())
 	return drill.Run(c.Context(), s, o, &phase.Runner{Events: progress.PlainEvents(out, f.verbose), Stop: cli.StopSignal(c.Context())})
 }
 

@@ -72,7 +72,7 @@ func newKubeconfigUser() *cobra.Command {
 				return err
 			}
 		}
-		s := session.ConnectAsync(c.Context(), cluster, base, session.SSH)
+		s := session.ConnectAsync(c.Context(), cluster, base, cli.Dial(c.Context()))
 		defer s.Close()
 		issued, err := kubeconfig.ForUser(c.Context(), s, user, groups, time.Duration(ttl))
 		if err != nil {

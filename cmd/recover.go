@@ -3,7 +3,6 @@ package cmd
 import (
 	"context"
 	"fmt"
-	"net"
 	"slices"
 	"strings"
 
@@ -84,7 +83,7 @@ func newRecover() *cobra.Command {
 		}
 		return flags.rebuild(c, cluster, base, args, "rebuilds etcd on the remaining masters, or removes the old cluster from masters that came back",
 			func(ctx context.Context, s *session.Session, tell func(string)) (session.Plan, error) {
-				s.Operator = &net.Dialer{}
+				s.Operator = cli.LocalDialer(c.Context())
 				plan, chosen, err := recovery.Plan(ctx, s, o, tell)
 				o.Agreed = &chosen
 				return plan, err

@@ -16,7 +16,6 @@ import (
 	"github.com/ha-install/ha-install/inventory"
 	"github.com/ha-install/ha-install/provision/cordon"
 	"github.com/ha-install/ha-install/provision/members"
-	"github.com/ha-install/ha-install/provision/session"
 )
 
 const replaceHelp = `replace replaces a permanently lost master. That may be any master, including the
@@ -106,7 +105,7 @@ func (f *replaceFlags) replace(c *cobra.Command, args []string) error {
 	if err != nil {
 		return err
 	}
-	if f.living.Old, f.living.With = lost, f.with; members.Living(c.Context(), cluster, base, session.SSH, f.living) {
+	if f.living.Old, f.living.With = lost, f.with; members.Living(c.Context(), cluster, base, cli.Dial(c.Context()), f.living) {
 		return f.handOver(c, args, cluster, base)
 	}
 	target, options, err := members.ReplaceTarget(cluster, lost, f.with)

@@ -12,7 +12,6 @@ import (
 	"github.com/ha-install/ha-install/cmd/progress"
 	"github.com/ha-install/ha-install/inventory"
 	"github.com/ha-install/ha-install/provision/reboot"
-	"github.com/ha-install/ha-install/provision/session"
 )
 
 const shutdownHelp = `shutdown stops the whole cluster, and powers its hosts off. It first says how long the
@@ -90,7 +89,7 @@ func newStart() *cobra.Command {
 			return err
 		}
 		if !f.PlanOnly() {
-			reboot.AwaitHosts(c.Context(), task.Cluster, task.Base, session.SSH, o, func(text string) { fmt.Fprintln(c.ErrOrStderr(), text) })
+			reboot.AwaitHosts(c.Context(), task.Cluster, task.Base, cli.Dial(c.Context()), o, func(text string) { fmt.Fprintln(c.ErrOrStderr(), text) })
 		}
 		task.Workflow, task.Unchanged = reboot.Start(o), "the cluster runs already"
 		return f.Run(c, args, task)

@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"net"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -73,8 +72,8 @@ func newStatus() *cobra.Command {
 		if !c.Flags().Changed("timeout") {
 			timeout = 0
 		}
-		s := session.ConnectWithin(c.Context(), cluster, base, session.SSH, timeout)
-		s.Operator = &net.Dialer{}
+		s := session.ConnectWithin(c.Context(), cluster, base, cli.Dial(c.Context()), timeout)
+		s.Operator = cli.LocalDialer(c.Context())
 		defer s.Close()
 		view := tables.NewStatusView(c.OutOrStdout(), output == "json", watch)
 		if output == "wide" {

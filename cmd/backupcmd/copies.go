@@ -72,7 +72,7 @@ func connectForCopies(ctx context.Context, cluster *inventory.Cluster, base stri
 	if !o.OnMasters() {
 		return &session.Session{Cluster: cluster, BaseDir: base}, func() {}
 	}
-	s := session.ConnectAsync(ctx, cluster, base, session.SSH)
+	s := session.ConnectAsync(ctx, cluster, base, cli.Dial(ctx))
 	return s, func() { s.Close() }
 }
 

@@ -67,7 +67,7 @@ func newBackupCreate() *cobra.Command {
 		if err != nil {
 			return err
 		}
-		s := session.ConnectAsync(c.Context(), cluster, base, session.SSH)
+		s := session.ConnectAsync(c.Context(), cluster, base, cli.Dial(c.Context()))
 		defer s.Close()
 		s.Operation = cli.Operation(c, cluster, args)
 		run := &phase.Runner{Events: report.Event}

@@ -82,7 +82,7 @@ func (f *ObjectFlags) Read(c *cobra.Command, cluster *inventory.Cluster, base st
 		return set, "", err
 	}
 	if cluster != nil && (len(o.Openers) == 0 || o.Backup.Manifest.Keys == nil) {
-		s := session.ConnectAsync(c.Context(), cluster, base, session.SSH)
+		s := session.ConnectAsync(c.Context(), cluster, base, cli.Dial(c.Context()))
 		o.Encryption = snapshot.Encryption(c.Context(), s)
 		_ = s.Close() // it was only read
 	}

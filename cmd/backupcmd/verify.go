@@ -127,7 +127,7 @@ func reportVerified(c *cobra.Command, output string, reports []backup.Report, bo
 // fingerprints asks the masters for their CA fingerprints. If none answers, it warns
 // and returns "".
 func fingerprints(c *cobra.Command, f backupSet) (sum string, former []string) {
-	s := session.ConnectAsync(c.Context(), f.cluster, f.base, session.SSH)
+	s := session.ConnectAsync(c.Context(), f.cluster, f.base, cli.Dial(c.Context()))
 	defer s.Close()
 	sum = snapshot.CAFingerprint(c.Context(), s)
 	if sum == "" {

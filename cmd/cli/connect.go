@@ -4,7 +4,6 @@ import (
 	"context"
 	"fmt"
 	"io"
-	"net"
 	"os"
 	"os/user"
 	"strings"
@@ -22,7 +21,7 @@ import (
 
 // Connect connects to all hosts of an inventory.
 func Connect(c *cobra.Command, cluster *inventory.Cluster, base string) *session.Session {
-	s := session.Connect(c.Context(), cluster, base, reportSlowDials(c.ErrOrStderr(), session.SSH))
+	s := session.Connect(c.Context(), cluster, base, reportSlowDials(c.ErrOrStderr(), Dial(c.Context())))
 	s.Log = c.ErrOrStderr()
 	return s
 }
@@ -62,7 +61,7 @@ func Operation(c *cobra.Command, cluster *inventory.Cluster, args []string) sess
 
 // ConnectToChange connects to the hosts for a verb that changes them.
 func ConnectToChange(c *cobra.Command, cluster *inventory.Cluster, base string, args []string) (*session.Session, error) {
-	s, err := session.ConnectToChange(c.Context(), cluster, base, reportSlowDials(c.ErrOrStderr(), session.SSH))
+	s, err := session.ConnectToChange(c.Context(), cluster, base, reportSlowDials(c.ErrOrStderr(), Dial(c.Context())))
 	if err != nil {
 		return nil, err
 	}
@@ -74,7 +73,7 @@ func ConnectToChange(c *cobra.Command, cluster *inventory.Cluster, base string, 
 func WithLocalProbes(w session.Workflow) session.Workflow {
 	open := w.Open
 	w.Open = func(ctx context.Context, s *session.Session) (session.Job, error) {
-		s.Operator = &net.Dialer{}
+		s.Operator = LocalDialer(ctx)
 		return open(ctx, s)
 	}
 	return w

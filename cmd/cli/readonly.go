@@ -42,5 +42,5 @@ func ConnectReadOnly(c *cobra.Command, file string) (*session.Session, error) {
 	if err != nil {
 		return nil, err
 	}
-	return session.ConnectAsync(c.Context(), cluster, base, session.SSH), nil
+	return session.ConnectAsync(c.Context(), cluster, base, Dial(c.Context())), nil
 }

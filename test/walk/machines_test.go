@@ -8,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/ha-install/ha-install/cmd/exitcode"
 	"github.com/ha-install/ha-install/inventory"
 	"github.com/ha-install/ha-install/provision/layout"
 	"github.com/ha-install/ha-install/provision/phase"
@@ -52,18 +53,13 @@ func (o *Operator) wantPass() status.Status {
 }
 
 // plans demands a plan with changes that changes nothing itself. It returns its notices and steps.
-func (o *Operator) plans(line string) (text string) {
+func (o *Operator) plans(line string) string {
 	o.t.Helper()
-	o.pause()
-	c, _ := parse(line)
-	_, workflow, _ := o.workflow(c, o.Current())
-	s, before := o.connect(), o.snapshot()
-	s.BaseDir = o.sites.dirs[0]
-	plan, err := workflow.Plan(o.t.Context(), s, func(notice string) { text += notice + "\n" })
-	if err != nil || plan.NoChanges() || o.snapshot() != before {
+	err := o.Run("ha-install "+line+" --plan --verbose --output text", o.Current(), Kill{})
+	if !errors.Is(err, exitcode.ErrChanges) || o.changed {
 		o.t.Errorf("the plan of %s is empty, has changed something, or fails: %v", line, err)
 	}
-	return text + fmt.Sprintf("%+v", plan.Plan)
+	return o.Said
 }
 
 func (o *Operator) relocate() { o.Renumber(inventory.HostNames(o.Current().Spec.Hosts)...) }
@@ -85,7 +81,7 @@ func TestEveryRoleGoesOutOfServiceAndBack(t *testing.T) {
 			o.must("maintenance begin INVENTORY " + ih.Name)
 			for _, event := range []func(string){o.PowerOff, o.PowerOn} {
 				event(ih.Name)
-				if st := o.Status(o.Current()); len(st.Causes) != 1 || st.Causes[0].Kind != "out-of-service" || !strings.Contains(st.Causes[0].Text, `by ops@laptop ("firmware")`) {
+				if st := o.Status(o.Current()); len(st.Causes) != 1 || st.Causes[0].Kind != "out-of-service" || !strings.Contains(st.Causes[0].Text, ` ("firmware")`) {
 					t.Errorf("%s is out of service, and status has the causes %+v", ih.Name, st.Causes)
 				}
 				if o.must("apply INVENTORY"); o.runs(ih.Name, "kubelet") || o.runs(ih.Name, "keepalived") {

@@ -31,8 +31,10 @@ type Operator struct {
 	World *sim.World
 	// Files are the inventories so far, the current one last.
 	Files []*inventory.Cluster
-	// Said has the notices of the last command.
+	// Said has the notices, warnings and prompts of the last command.
 	Said string
+	// ExitCode is that of the last command.
+	ExitCode int
 	// Wrong lists the broken promises.
 	Wrong []string
 	// Transcript has every command and event, and how each ended.
@@ -40,6 +42,7 @@ type Operator struct {
 
 	t       *testing.T
 	sites   *Sites
+	number  int64 // among the operators of its Sites
 	all     *inventory.Cluster
 	spare   int // the number of the next master that was never used
 	books   books
@@ -69,7 +72,7 @@ func (s *Sites) Start(t *testing.T, l Layout, f func(*testing.T, *Operator)) {
 	t.Helper()
 	start, c := s.installed(t, l), scenario.WithoutCA(l.inventory())
 	fakeclock.Run(t, func(t *testing.T) {
-		o := &Operator{t: t, sites: s, all: everyHost(c), spare: l.Masters + 1}
+		o := &Operator{t: t, sites: s, number: s.operators.Add(1), all: everyHost(c), spare: l.Masters + 1}
 		o.books = books{clusters: map[string][]string{}, backups: map[string][]string{}}
 		o.World = start.SlowWorld(t, o.all)
 		o.World.MayRotateCA = true
@@ -193,14 +196,14 @@ func (o *Operator) execute(c command, line string, file *inventory.Cluster, kill
 			o.wrong("%s panics: %v\n%s", line, p, debug.Stack())
 		}
 	}()
-	target, workflow, err := o.workflow(c, file)
+	args, err := o.arguments(c, file)
 	if err != nil {
 		return err
 	}
 	w, killed := o.World, false
 	ctx, cancel := context.WithTimeout(o.t.Context(), scenario.RunBudget)
 	defer cancel()
-	o.points, o.Said = 0, ""
+	o.points = 0
 	w.Watch(func(m sim.Moment) {
 		if !scenario.NotTheLock(m.Call) || killed {
 			return
@@ -211,20 +214,14 @@ func (o *Operator) execute(c command, line string, file *inventory.Cluster, kill
 		}
 	})
 	ctx = w.Begin(ctx, nil)
-	s := session.Connect(ctx, target, o.sites.dirs[0], w.Dial)
-	defer func() { _ = s.Close() }()
-	s.Operation = session.Operation{Operator: "ops@laptop", Command: strings.Replace(line, "INVENTORY", o.nameOf(file), 1), Version: "v1.0.0"}
-	err = workflow.Run(ctx, s, nil, &phase.Runner{Events: func(e phase.Event) {
-		if e.Kind == phase.Notice {
-			o.Said += e.Message + "\n"
-		}
+	err = o.invoke(ctx, args, func(e phase.Event) {
 		if e.Kind == phase.Finished && ctx.Err() == nil {
 			o.steps[len(o.steps)-1].KilledAfter = phase.Phase{Name: e.Phase, Host: e.Host}.ID()
 		}
 		if e.Kind == phase.Finished && kill.After != "" && (e.Phase == kill.After || e.Host+": "+e.Phase == kill.After) {
 			cancel()
 		}
-	}})
+	})
 	if w.Watch(nil); killed || kill.After != "" && ctx.Err() != nil {
 		return fmt.Errorf("%w after %d changes", ErrKilled, o.points)
 	}

@@ -120,7 +120,7 @@ func TestOldInventories(t *testing.T) {
 			o.toOtherVIP()
 			o.must("migrate endpoint INVENTORY", "migrate endpoint --finish INVENTORY")
 			for _, line := range []string{"remove INVENTORY cp-4", "apply INVENTORY", "recover INVENTORY", "reboot INVENTORY", beginRotation} {
-				o.refuses(line, old, "was superseded at", "by ops@laptop (ha-install migrate endpoint v2.yaml)",
+				o.refuses(line, old, "was superseded at", " (ha-install migrate endpoint ", "-v2.yaml)",
 					`spec.endpoint.host is "198.51.100.100" here, and "198.51.100.101" now`, "run: ha-install inventory INVENTORY", "only to go back on purpose")
 			}
 			if st := o.Status(old); st.State == quorum.Pass || st.Causes[0].Kind != "inventory-superseded" || !strings.Contains(st.Warnings[0], "was superseded") {

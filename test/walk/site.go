@@ -4,10 +4,12 @@ package walk
 
 import (
 	"fmt"
+	"os"
 	"path/filepath"
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 
 	"github.com/ha-install/ha-install/inventory"
@@ -105,9 +107,10 @@ func everyHost(c *inventory.Cluster) *inventory.Cluster {
 
 // Sites has the files and the installed clusters that walks share.
 type Sites struct {
-	dirs   [2]string
-	mu     sync.Mutex
-	states map[Layout]*sim.State
+	dirs      [2]string
+	operators atomic.Int64
+	mu        sync.Mutex
+	states    map[Layout]*sim.State
 }
 
 // NewSites writes the bundles and the CA sets.
@@ -116,6 +119,11 @@ func NewSites(t *testing.T) *Sites {
 	chart := bundle.Item{Path: "addons/" + upstream.CiliumChartName, Kind: bundle.KindAddon, Version: inventory.DefaultCiliumVersion, Mode: 0o644}
 	for version, packages := range map[string]string{clusters.OlderVersion: "0", clusters.WantedVersion: "1"} {
 		scenario.WriteBundleFor(t, filepath.Join(s.dirs[0], bundleOf(version, inventory.CNICilium)), version, map[string]string{"": packages}, chart)
+	}
+	for name, text := range scripts {
+		if err := os.WriteFile(filepath.Join(s.dirs[0], name), []byte(text), 0o600); err != nil {
+			t.Fatal(err)
+		}
 	}
 	return s
 }

@@ -1,128 +1,188 @@
 package walk
 
 import (
+	"bytes"
+	"context"
+	"encoding/json"
+	"errors"
 	"fmt"
+	"io"
+	"os"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
-	"time"
+	"sync"
 
-	"github.com/spf13/pflag"
+	"github.com/spf13/cobra"
+	"sigs.k8s.io/yaml"
 
+	"github.com/ha-install/ha-install/cmd"
+	"github.com/ha-install/ha-install/cmd/cli"
+	"github.com/ha-install/ha-install/cmd/exitcode"
 	"github.com/ha-install/ha-install/inventory"
-	"github.com/ha-install/ha-install/provision/apply"
-	endpoint "github.com/ha-install/ha-install/provision/endpoint/migrate"
-	"github.com/ha-install/ha-install/provision/kube"
-	"github.com/ha-install/ha-install/provision/maintain"
-	"github.com/ha-install/ha-install/provision/members"
-	network "github.com/ha-install/ha-install/provision/podnetwork/migrate"
-	"github.com/ha-install/ha-install/provision/reboot"
-	"github.com/ha-install/ha-install/provision/recovery"
-	"github.com/ha-install/ha-install/provision/recovery/addresses"
-	"github.com/ha-install/ha-install/provision/renew"
-	"github.com/ha-install/ha-install/provision/reset"
-	"github.com/ha-install/ha-install/provision/restore"
-	"github.com/ha-install/ha-install/provision/rotate"
-	"github.com/ha-install/ha-install/provision/session"
-	"github.com/ha-install/ha-install/provision/upgrade"
+	"github.com/ha-install/ha-install/provision/phase"
 	"github.com/ha-install/ha-install/test/scenario"
 )
 
 // command is a line such as status prints it, with the word INVENTORY.
 type command struct {
-	verb                     string
-	hosts, with, lost        []string
-	from, way, script        string
-	finish, dead, all, force bool
-	acceptLoss               bool
+	args        []string // after the program's name
+	verb        string
+	hosts, with []string
+	from        string
+	dead        bool
+	flags       *cobra.Command // after it has parsed args
 }
 
-func parse(line string) (c command, _ error) {
-	flags := pflag.NewFlagSet(line, pflag.ContinueOnError)
-	flags.StringSliceVar(&c.with, "with", nil, "")
-	flags.StringSliceVar(&c.lost, "lost", nil, "")
-	flags.StringVar(&c.from, "from", "", "")
-	flags.StringVar(&c.script, "script", "", "")
-	flags.StringSliceVar(&c.lost, "leave-out", nil, "")
-	flags.StringVar(&c.way, "way", "", "")
-	for name, into := range map[string]*bool{"finish": &c.finish, "dead": &c.dead, "all": &c.all, "force": &c.force, "accept-data-loss": &c.acceptLoss, "again": new(bool)} {
-		flags.BoolVar(into, name, false, "")
+// parse fails for a line that the program would reject by its verb, its flags or the number of its arguments.
+func parse(line string) (c command, err error) {
+	c.args = words(strings.TrimPrefix(line, "ha-install "))
+	verb, rest, err := cmd.Commands().Find(c.args)
+	if err == nil {
+		err = verb.ParseFlags(rest)
 	}
-	if err := flags.Parse(strings.Fields(strings.TrimPrefix(line, "ha-install "))); err != nil {
-		return c, err
+	if err == nil {
+		err = errors.Join(verb.ValidateArgs(verb.Flags().Args()), verb.ValidateFlagGroups())
 	}
-	at := slices.Index(flags.Args(), "INVENTORY")
-	if at < 0 {
+	if err != nil {
+		return c, fmt.Errorf("%s is no command: %w", line, err)
+	}
+	flags := verb.Flags()
+	if flags.Arg(0) != "INVENTORY" {
 		return c, fmt.Errorf("%q names no inventory", line)
 	}
-	c.verb, c.hosts = strings.Join(flags.Args()[:at], " "), flags.Args()[at+1:]
+	c.verb, c.hosts, c.flags = strings.TrimPrefix(verb.CommandPath(), "ha-install "), flags.Args()[1:], verb
+	c.with, _ = flags.GetStringSlice("with") // each is zero if the verb lacks the flag
+	c.from, _ = flags.GetString("from")
+	c.dead, _ = flags.GetBool("dead")
 	return c, nil
 }
 
-// scripts stand for the files of reboot --script.
-var scripts = map[string][]byte{"good.sh": []byte("#!/bin/sh\n"), "bad.sh": []byte("#!/bin/sh\nexit 1\n")}
+var (
+	shellWord = regexp.MustCompile(`(?:'[^']*'|\\.|[^\s'\\])+`)
+	quoted    = regexp.MustCompile(`'([^']*)'|\\(.)`)
+)
 
-// workflow does what package cmd does with the command. It returns the inventory to connect to.
-func (o *Operator) workflow(c command, file *inventory.Cluster) (*inventory.Cluster, session.Workflow, error) {
-	backups, drain := scenario.BackupsIn(o.World), kube.DrainOptions{Timeout: time.Minute}
-	living := members.HandOverOptions{Old: c.hosts, With: c.with, RemoveOptions: members.RemoveOptions{Backup: backups}}
-	switch {
-	case strings.HasPrefix(c.verb, "maintenance "):
-		ih, listed := file.HostByName(c.hosts[0])
-		if !listed {
-			return nil, session.Workflow{}, fmt.Errorf("the inventory has no host %s", c.hosts[0])
-		}
-		options := reboot.MaintenanceOptions{Host: ih, Reason: "firmware", Drain: drain}
-		if c.verb == "maintenance end" {
-			return file, reboot.EndMaintenance(options), nil
-		}
-		return file, reboot.BeginMaintenance(options), nil
-	case c.verb == "replace" && members.Living(o.World.Begin(o.t.Context(), nil), file, "", o.World.Dial, living):
-		return file, members.HandOver(living), nil
-	case c.verb == "remove" && c.dead:
-		target, options, err := members.RemoveDeadTarget(file, c.hosts)
-		options.Backup = backups
-		return target, members.Replace(options), err
-	case c.verb == "replace":
-		target, options, err := members.ReplaceTarget(file, c.hosts, c.with)
-		options.Backup = backups
-		return target, members.Replace(options), err
-	case c.verb == "remove":
-		return file, members.Remove(members.RemoveOptions{Host: c.hosts[0], Force: c.force, Backup: backups}), members.Removable(file, c.hosts[0])
-	case c.verb == "certs renew":
-		target, lost, err := renew.Target(file, c.lost)
-		return target, renew.Workflow(renew.Options{All: c.all, Within: scenario.Month, Lost: lost}), err
+// words splits a line as a shell does that knows only single quotes and the backslash.
+func words(line string) (all []string) {
+	for _, word := range shellWord.FindAllString(line, -1) {
+		all = append(all, quoted.ReplaceAllString(word, "$1$2"))
 	}
-	ca := rotate.Options{Finish: c.finish}
-	if c.from == "next" { // the tests' second set, which is quicker than generating one
-		ca.From = filepath.Join(o.sites.dirs[1], "pki")
-	}
-	workflow, known := map[string]session.Workflow{
-		"apply":                            apply.Workflow(),
-		"upgrade":                          upgrade.Workflow(upgrade.Options{Backup: backups}),
-		"migrate endpoint":                 endpoint.Workflow(endpoint.Options{Finish: c.finish}),
-		"migrate network":                  network.Workflow(network.Options{Drain: drain}),
-		"certs rotate-ca":                  rotate.Workflow(ca),
-		"certs rotate-encryption-key":      rotate.EncryptionKey(rotate.KeyOptions{Finish: c.finish}),
-		"certs rotate-service-account-key": rotate.ServiceAccountKey(rotate.KeyOptions{Finish: c.finish}),
-		"reboot":                           reboot.Workflow(reboot.Options{Hosts: c.hosts, Script: scripts[c.script], Timeout: reboot.DefaultTimeout, Drain: drain}),
-		"shutdown":                         reboot.Shutdown(reboot.ShutdownOptions{Without: c.lost, Backup: backups}),
-		"start":                            reboot.Start(reboot.ShutdownOptions{Without: c.lost}),
-		"migrate addresses":                addresses.Workflow(addresses.Options{Lost: c.lost, AcceptLoss: c.acceptLoss, Backup: backups}),
-		"etcd defragment":                  maintain.Defragment(c.all),
-		"etcd move-leader":                 maintain.MoveLeader(""),
-		"etcd alarms disarm":               maintain.DisarmAlarms(),
-		"recover":                          recovery.Workflow(recovery.Options{Way: recovery.Way(c.way), Lost: c.lost, Backup: backups}),
-		"restore":                          restore.Workflow(restore.Options{From: c.from, Again: true, Backup: backups}),
-		"reset":                            reset.Workflow(reset.Options{Backup: backups}),
-	}[c.verb]
-	if !known {
-		return nil, workflow, fmt.Errorf("a walk cannot run %q", c.verb)
-	}
-	return file, workflow, nil
+	return all
+}
+
+// lacks reports whether the verb has a flag that the line does not give.
+func (c command) lacks(flag string) bool {
+	f := c.flags.Flags().Lookup(flag)
+	return f != nil && !f.Changed
 }
 
 // stopsEtcd reports whether the verb takes quorum and the endpoint away on purpose.
 func (c command) stopsEtcd() bool {
 	return c.verb == "restore" || c.verb == "recover" || c.verb == "reset" || c.verb == "shutdown"
+}
+
+// scripts are the files for reboot --script.
+var scripts = map[string]string{"good.sh": "#!/bin/sh\n", "bad.sh": "#!/bin/sh\nexit 1\n"}
+
+// arguments gives the operator's files their paths, and asks for events as JSON.
+func (o *Operator) arguments(c command, file *inventory.Cluster) ([]string, error) {
+	path, err := o.save(file)
+	args := slices.Clone(c.args)
+	for i, word := range args {
+		switch {
+		case word == "INVENTORY":
+			args[i] = path
+		case word == "next": // the tests' second CA set, which is quicker than generating one
+			args[i] = filepath.Join(o.sites.dirs[1], "pki")
+		case scripts[word] != "":
+			args[i] = filepath.Join(o.sites.dirs[0], word)
+		}
+	}
+	if c.lacks("progress") && c.lacks("output") {
+		args = append(args, "--output", "json")
+	}
+	if c.lacks("backup-directory") && !slices.Contains(args, "--no-backup") {
+		args = append(args, "--backup-directory", scenario.BackupsIn(o.World).Directory)
+	}
+	if c.lacks("reason") {
+		args = append(args, "--reason", "firmware")
+	}
+	return args, err
+}
+
+// save writes an inventory beside the bundles that all walks share.
+func (o *Operator) save(file *inventory.Cluster) (string, error) {
+	text, err := yaml.Marshal(file)
+	if err != nil {
+		return "", err
+	}
+	path := filepath.Join(o.sites.dirs[0], fmt.Sprint(o.number, "-", o.nameOf(file)))
+	return path, os.WriteFile(path, text, 0o600)
+}
+
+// invoke runs the program's own command line on the simulated hosts. It leaves out only the printing of the
+// error, so that callers can look into that.
+func (o *Operator) invoke(ctx context.Context, args []string, event func(phase.Event)) error {
+	term := &terminal{event: event}
+	root := cmd.Commands()
+	root.SetArgs(args)
+	root.SetIn(term)
+	root.SetOut(writerFunc(term.stdout))
+	root.SetErr(writerFunc(term.stderr))
+	err := root.ExecuteContext(cli.WithDial(ctx, o.World.Dial))
+	o.Said, o.ExitCode = term.text(), exitcode.OK
+	if err != nil {
+		o.ExitCode = exitcode.OfRun(ctx, err)
+	}
+	return err
+}
+
+type writerFunc func([]byte) (int, error)
+
+func (f writerFunc) Write(p []byte) (int, error) { return f(p) }
+
+// terminal shows notices and all plain text, passes events on, and types the name that a prompt asks for.
+type terminal struct {
+	event func(phase.Event)
+
+	mu    sync.Mutex
+	shown bytes.Buffer
+}
+
+func (t *terminal) stdout(p []byte) (int, error) {
+	var e struct{ Kind, Phase, Host, Message string }
+	if json.Unmarshal(p, &e) != nil || e.Kind == "" { // an event comes in one piece
+		return t.stderr(p)
+	}
+	event := phase.Event{Kind: phase.EventKind(e.Kind), Phase: e.Phase, Host: e.Host}
+	t.event(event)
+	if event.Kind == phase.Notice {
+		_, _ = t.stderr([]byte(e.Message + "\n")) // a buffer does not fail
+	}
+	return len(p), nil
+}
+
+func (t *terminal) stderr(p []byte) (int, error) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	return t.shown.Write(p)
+}
+
+func (t *terminal) text() string {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	return t.shown.String()
+}
+
+var prompt = regexp.MustCompile(`\((\S+)\) to continue: $`)
+
+func (t *terminal) Read(p []byte) (int, error) {
+	asked := prompt.FindStringSubmatch(t.text())
+	if asked == nil {
+		return 0, io.EOF
+	}
+	_, _ = t.stderr([]byte("\n")) // a buffer does not fail
+	return copy(p, asked[1]+"\n"), nil
 }
