@@ -19,3 +19,20 @@ jobs:
       # The runner's Docker drops what is forwarded, also between the lab's hosts on their bridge.
       - run: sudo iptables -I FORWARD -i ha-lab0 -o ha-lab0 -j ACCEPT
       - run: sudo env "PATH=$PATH" make upstream
+  # Each run searches with another seed. A failure is a finding, which need not come from the last commit.
+  walks:
+    runs-on: ubuntu-24.04
+    timeout-minutes: 120
+    steps:
+      - uses: actions/checkout@11bd71901bbe5b1630ceea73d27597364c9af683 # v4.2.2
+        with:
+          persist-credentials: false
+      - run: make walks WALKS=500 FIRST="${GITHUB_RUN_ID}000"
+  faults:
+    runs-on: ubuntu-24.04
+    timeout-minutes: 120
+    steps:
+      - uses: actions/checkout@11bd71901bbe5b1630ceea73d27597364c9af683 # v4.2.2
+        with:
+          persist-credentials: false
+      - run: HA_INSTALL_SEED="$GITHUB_RUN_ID" make test-everywhere

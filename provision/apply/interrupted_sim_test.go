@@ -202,7 +202,7 @@ func TestManyKillsInARow(t *testing.T) {
 	c, dirs := clusters.Prod(), scenario.BaseDirs(t)
 	f := scenario.Applying("apply on bare hosts", c, scenario.BuildState(t, c, func(*testing.T, *sim.World) {}), dirs)
 	for walk := range walks {
-		f.Walk(t, rand.New(rand.NewPCG(*scenario.SeedFlag, uint64(walk))), kills)
+		f.Walk(t, rand.New(rand.NewPCG(scenario.Seed(), uint64(walk))), kills)
 	}
 	t.Logf("%d runs were killed", walks*kills)
 }

@@ -16,7 +16,7 @@ import (
 var (
 	everywhereFlag = flag.Bool("everywhere", false, "try every kill point, and -cuts faults of each other kind")
 	cutsFlag       = flag.Int("cuts", 4, "with -everywhere, faults tried of each kind and workflow; 0 tries all")
-	SeedFlag       = flag.Uint64("seed", 1, "random seed for sampling")
+	seedFlag       = flag.Uint64("seed", 1, "random seed for sampling")
 	callsFlag      = flag.String("calls", "", "interrupt only calls whose name contains this text, such as 'lease end'")
 )
 
@@ -31,6 +31,18 @@ func Everywhere() (bool, int) {
 	}
 	return *everywhereFlag, *cutsFlag
 }
+
+// Seed returns HA_INSTALL_SEED, or else -seed. The daily workflow sets a new one.
+func Seed() uint64 {
+	if n, err := strconv.ParseUint(os.Getenv("HA_INSTALL_SEED"), 10, 64); err == nil {
+		return n
+	}
+	return *seedFlag
+}
+
+// triedFaults is how many faults of each kind and workflow make test-everywhere tries. A commit draws only among
+// those, because an untried one may find a fault that the commit has not caused.
+const triedFaults = 2
 
 // FewPoints is the number of kill points tried without -everywhere.
 const FewPoints = 10
@@ -80,7 +92,7 @@ func FaultsPerKind() int {
 	return 1
 }
 
-// Sample draws n cuts by -seed; 0 returns all. It ranks each cut by a hash of its own name,
+// Sample draws n cuts by Seed; 0 returns all. HA_INSTALL_SAMPLE chooses a single one. It ranks each cut by a hash of its own name,
 // because the order and number of parallel calls vary: a failed run must draw the same cuts again.
 func Sample(cuts []sim.Cut, n int) []sim.Cut {
 	if n == 0 || len(cuts) <= n {
@@ -88,8 +100,13 @@ func Sample(cuts []sim.Cut, n int) []sim.Cut {
 	}
 	rank := map[sim.Cut][]byte{}
 	for _, c := range cuts {
-		sum := sha256.Sum256(fmt.Append(nil, *SeedFlag, c))
+		sum := sha256.Sum256(fmt.Append(nil, Seed(), c))
 		rank[c] = sum[:]
 	}
-	return slices.SortedFunc(slices.Values(cuts), func(a, b sim.Cut) int { return bytes.Compare(rank[a], rank[b]) })[:n]
+	ranked := slices.SortedFunc(slices.Values(cuts), func(a, b sim.Cut) int { return bytes.Compare(rank[a], rank[b]) })
+	if n == 1 {
+		place := sha256.Sum256(fmt.Append(nil, os.Getenv("HA_INSTALL_SAMPLE"), ranked[0]))
+		ranked = ranked[place[0]%triedFaults:]
+	}
+	return ranked[:n]
 }

@@ -42,3 +42,23 @@ func TestSamplesReachEveryPointInTime(t *testing.T) {
 		t.Errorf("100 samples have tried %d of %d points", len(tried), len(all))
 	}
 }
+
+func TestFaultsChangeWithTheCommitAndTheSeed(t *testing.T) {
+	var cuts []sim.Cut
+	for nth := range 100 {
+		cuts = append(cuts, sim.Cut{Host: "cp-1", Name: "read", Nth: nth, Fault: sim.Reboots})
+	}
+	t.Setenv("HA_INSTALL_SEED", "1")
+	tried, drawn := scenario.Sample(cuts, 2), map[sim.Cut]bool{}
+	for commit := range 20 {
+		t.Setenv("HA_INSTALL_SAMPLE", fmt.Sprint(commit))
+		drawn[scenario.Sample(cuts, 1)[0]] = true
+	}
+	if len(drawn) != 2 || !drawn[tried[0]] || !drawn[tried[1]] {
+		t.Errorf("20 commits drew %v, want each of %v", drawn, tried)
+	}
+	t.Setenv("HA_INSTALL_SEED", "2")
+	if slices.Equal(scenario.Sample(cuts, 2), tried) {
+		t.Errorf("another seed draws %v again", tried)
+	}
+}
