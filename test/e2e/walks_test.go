@@ -31,7 +31,7 @@ func randomWalks(t *testing.T) {
 		seed = uint64(time.Now().Unix())
 	}
 	for taken := 0; taken < labWalks && !t.Failed(); seed++ {
-		w := walk.Draw(seed, labMoves, append([]string{"upgrade", "network"}, walk.MachineMoves...)...)
+		w := walk.Draw(seed, labMoves, slices.Concat([]string{"upgrade", "network"}, walk.MachineMoves, walk.SimulatedMoves)...)
 		w.Layout = walk.Layouts[0]
 		steps, hosts := sites.Steps(t, w)
 		if slices.Contains(hosts, "cp-6") { // the lab has two spare masters

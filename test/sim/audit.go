@@ -109,11 +109,16 @@ func (w *World) acceptLosses() {
 	w.audits.held = slices.ContainsFunc(w.sorted(), (*Host).keepalived)
 	if w.served != nil {
 		w.inspectServed("")
+		w.inspectSecrets("")
 	}
 }
 
 // inspectCA requires that a complete CA set is never replaced.
 func (w *World) inspectCA(act string) {
+	if w.served != nil {
+		w.inspectSecrets(act)
+		return
+	}
 	if w.MayRotateCA {
 		w.audits.ca = ""
 		return

@@ -62,6 +62,21 @@ func (h *Host) takeAway(kind, name string) (had bool) {
 	return had
 }
 
+// Ailments says what Damage and Fill have done to the service of these Nodes, and is not mended yet.
+func (w *World) Ailments(nodes []string) (all []string) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	for _, name := range nodes {
+		if h := w.hosts[name]; h.damaged && w.nodeUID(name) != "" && !h.active(kubeletUnit) {
+			all = append(all, "the kubelet of "+name+" does not run")
+		}
+	}
+	if len(w.etcd.space.full) > 0 {
+		all = append(all, "etcd is full")
+	}
+	return all
+}
+
 // Crash ends a daemon, which systemd then starts again if it can.
 func (w *World) Crash(name, unit string) {
 	w.mu.Lock()

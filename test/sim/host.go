@@ -167,9 +167,10 @@ type Host struct {
 	isolated      time.Time // when its etcd was partitioned
 	isolatedUntil time.Time
 
-	damaged bool      // by Damage
-	missed  []string  // the writes of Write that its data lacks
-	stopped *contents // what its data holds instead; nil if it lacks none
+	damaged bool                // by Damage
+	missed  []string            // the writes of Write that its data lacks
+	stopped *contents           // what its data holds instead; nil if it lacks none
+	secrets *[len(caFiles)]File // as inspectSecrets has last seen them
 }
 
 // Unit is a systemd service.

@@ -252,7 +252,7 @@ func (h *Host) Place(config, kept string, names []string) []func() error {
 func (h *Host) adopt() {
 	mark, ok := h.Files[memberDir+restoreMark]
 	token := string(mark.Content)
-	if !ok || h.etcdHas != h.data() || token == h.w.etcd.abandoned {
+	if !ok || h.etcdHas != h.data() || token == h.w.etcd.abandoned || h.w.etcd.replaced(token) {
 		return
 	}
 	defer h.vote()

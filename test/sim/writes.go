@@ -12,6 +12,8 @@ import (
 // Shop is the namespace of the client that Write stands for.
 const Shop = "shop"
 
+const orderPrefix = "order-"
+
 // contents is what a member's database holds at one moment. It is never changed.
 type contents struct {
 	api           *kubeapi.Server
@@ -43,7 +45,7 @@ func (w *World) Write() (name string) {
 		return ""
 	}
 	w.written++
-	name = fmt.Sprint("order-", w.written)
+	name = fmt.Sprint(orderPrefix, w.written)
 	before := w.contents()
 	for _, h := range w.hosts {
 		if len(h.missed) == 0 {

@@ -1,8 +1,6 @@
 package walk
 
 import (
-	"cmp"
-	"path"
 	"regexp"
 	"slices"
 	"strings"
@@ -18,25 +16,9 @@ import (
 
 func (o *Operator) warnings() string { return strings.Join(o.Status(o.Current()).Warnings, "\n") }
 
-// takeAway reports false for an item that only the lab can damage.
-func takeAway(h *sim.Host, kind, name string) bool {
-	switch {
-	case kind == "unit":
-		cmp.Or(h.Units[name], h.Units[name+".service"]).Enabled = false
-	case kind == "kernel setting":
-		h.TurnOff(name)
-	case kind == "image" && strings.HasPrefix(sim.PauseImage, name):
-		delete(h.Images, sim.PauseImage)
-	case kind == "program" && h.Packages[name] != "" && name != "haproxy":
-		delete(h.Packages, name)
-	case kind == "program" && path.Base(sim.ProgramFile(name)) == path.Base(name) && name != "haproxy":
-		delete(h.Files, sim.ProgramFile(name))
-	case kind == "file" && !strings.HasPrefix(name, "/var/lib/kubelet/") && name != kubehost.KubeletConf: // root runs kubeadm for those
-		delete(h.Files, name)
-	default:
-		return false
-	}
-	return true
+// writtenByKubeadm reports whether apply leaves a file to a command that status prints for the host.
+func writtenByKubeadm(ih inventory.Host, file string) bool {
+	return strings.HasPrefix(file, "/var/lib/kubelet/") || file == kubehost.KubeletConf && ih.Role == inventory.RoleControlPlane
 }
 
 func TestEachDeclaredItemIsMissedAndBroughtBack(t *testing.T) {
@@ -51,15 +33,28 @@ func TestEachDeclaredItemIsMissedAndBroughtBack(t *testing.T) {
 			}
 			usual := o.warnings()
 			for _, item := range items {
-				if !takeAway(o.World.Host(name), string(item.Kind), item.Name) {
+				// The simulator's bundle has no other image of the declaration. The suite declaration damages those.
+				absent := item.Kind == "image" && !strings.HasPrefix(sim.PauseImage, item.Name)
+				file := o.World.Host(name).Files[item.Name]
+				if err := o.Damage(name, string(item.Kind), item.Name); (err != nil) != absent {
+					t.Fatalf("damaging the %s %s: %v", item.Kind, item.Name, err)
+				} else if absent {
 					continue
 				}
-				o.says("status", o.warnings(), item.Name+" is", "run ha-install apply INVENTORY")
+				said := o.warnings()
+				o.says("status", said, item.Name+" is")
 				if item.Vital && item.Kind != "kernel setting" {
 					o.refuses("reboot INVENTORY "+name, o.Current(), item.Name)
 				}
-				if o.must("apply INVENTORY"); o.warnings() != usual {
-					t.Fatalf("apply has not brought %s back:\n%s", item.Name, o.warnings())
+				if writtenByKubeadm(ih, item.Name) {
+					o.says("status", said, "run there as root: ")
+					o.World.Host(name).Files[item.Name] = file
+				} else {
+					o.says("status", said, "run ha-install apply INVENTORY")
+					o.must("apply INVENTORY")
+				}
+				if now := o.warnings(); now != usual {
+					t.Fatalf("%s is not back:\n%s", item.Name, now)
 				}
 			}
 		}})

@@ -196,7 +196,7 @@ func TestLivingMastersAreReplaced(t *testing.T) {
 	t.Parallel()
 	takeAll(t, inEveryLayout(func(t *testing.T, o *Operator) {
 		line := fmt.Sprintf("ha-install replace --with %s,%s INVENTORY cp-1 cp-2", o.AddMaster(), o.AddMaster())
-		o.says("the plan", o.plans(line), "joins first")
+		o.says("the plan", o.plans(strings.TrimPrefix(line, "ha-install ")), "joins first")
 		short := func(votes []string) bool { return strings.Count(strings.Join(votes, " "), " voter") < 3 }
 		if err := o.Run(line, o.Current(), Kill{When: short}); err != nil {
 			t.Fatalf("it fails, or has left fewer than three voters: %v", err)

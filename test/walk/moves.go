@@ -3,8 +3,6 @@ package walk
 import (
 	"errors"
 	"fmt"
-	"maps"
-	"math/rand/v2"
 	"slices"
 	"strings"
 	"testing"
@@ -21,7 +19,13 @@ type Move struct {
 	Which int    // chooses the host, or the new endpoint
 	Old   int    // how many inventories before the current one the command is given
 	Kill  int    // the change after which the command is killed; 0 for none
+	// Strike is the change after which a host dies while the command goes on; 0 for none.
+	Strike int
+	// Item chooses that host, what is damaged, or how old a disk is.
+	Item int
 }
+
+func (m Move) undisturbed() bool { return m.Kill+m.Old+m.Strike == 0 }
 
 // move describes a kind of Move.
 type move struct {
@@ -68,50 +72,22 @@ var moves = map[string]move{
 	"other dies":         {2, 0, otherDies},
 	"return":             {2, 0, comeBack},
 	"reinstall":          {2, 0, reinstall},
-}
-
-// Walk is a cluster, and what happens to it.
-type Walk struct {
-	Seed   uint64
-	Layout Layout
-	Moves  []Move
-}
-
-// Draw returns the walk of a seed, without the named moves. More often than chance would, it follows a first run
-// with its --finish, a kill with a death, and a finished migration with a command that has the inventory from before.
-func Draw(seed uint64, length int, without ...string) Walk {
-	random := rand.New(rand.NewPCG(seed, 76))
-	var urn []string
-	for _, what := range slices.Sorted(maps.Keys(moves)) {
-		if !slices.Contains(without, what) {
-			urn = append(urn, slices.Repeat([]string{what}, moves[what].weight)...)
-		}
-	}
-	w := Walk{Seed: seed, Layout: Layouts[random.IntN(len(Layouts))]}
-	for last := (Move{}); len(w.Moves) < length; w.Moves = append(w.Moves, last) {
-		m := Move{What: urn[random.IntN(len(urn))], Which: random.IntN(60)}
-		if _, has := moves[last.What+" finish"]; has && last.Kill == 0 && random.IntN(2) == 0 {
-			m.What = last.What + " finish"
-		} else if last.Kill > 0 && random.IntN(3) == 0 {
-			m.What = []string{"die", "die", "reinstall", "reinstall", "other dies"}[random.IntN(5)]
-		}
-		if points := moves[m.What].points; points > 0 && random.IntN(3) == 0 {
-			m.Kill = 1 + random.IntN(points)
-		} else if points > 0 && random.IntN(4) == 0 {
-			m.Old = 1 + random.IntN(3)
-		}
-		if migrated := last.What == "endpoint finish" || last.What == "network"; migrated && last.Kill+last.Old == 0 && random.IntN(2) == 0 {
-			m = Move{What: []string{"remove", "remove", "remove", "apply", "restore", "renew"}[random.IntN(6)], Which: m.Which, Old: 1}
-		}
-		last = m
-	}
-	return w
+	"damage":             {4, 0, damage},
+	"kubelet":            {1, 0, breakKubelet},
+	"fill":               {1, 0, func(o *Operator, _ Move) string { o.FillEtcd(); return "" }},
+	"disarm":             {0, 20, verb("etcd alarms disarm INVENTORY")},
+	"webhook":            {2, 0, func(o *Operator, _ Move) string { o.GuardNodes(); return "" }},
+	"timer":              {2, 0, func(o *Operator, m Move) string { o.FireTimer(o.masterOf(m)); return "" }},
+	"older disk":         {2, 0, olderDisk},
 }
 
 // Take makes the moves, and then looks for the way out.
 func (s *Sites) Take(t *testing.T, w Walk) (wrong, transcript []string) {
 	t.Helper()
 	s.Start(t, w.Layout, func(t *testing.T, o *Operator) {
+		if w.Seed != 0 { // not while it is shrunk
+			o.tally = &s.Tally
+		}
 		for _, m := range w.Moves {
 			if len(o.Wrong) == 0 {
 				o.Make(m)
@@ -157,8 +133,8 @@ func (s *Sites) Shrink(t *testing.T, w Walk) Walk {
 		return len(wrong) > 0
 	}
 	for i := len(w.Moves) - 1; i >= 0; i-- {
-		if m := w.Moves[i]; !fails(slices.Delete(slices.Clone(w.Moves), i, i+1)) && m.Kill+m.Old > 0 {
-			fails(slices.Replace(slices.Clone(w.Moves), i, i+1, Move{What: m.What, Which: m.Which}))
+		if m := w.Moves[i]; !fails(slices.Delete(slices.Clone(w.Moves), i, i+1)) && !m.undisturbed() {
+			fails(slices.Replace(slices.Clone(w.Moves), i, i+1, Move{What: m.What, Which: m.Which, Item: m.Item}))
 		}
 	}
 	return w
@@ -181,7 +157,14 @@ func (o *Operator) Make(m Move) {
 	if len(o.Files) == files {
 		file = o.Files[max(0, files-1-m.Old)]
 	}
-	err := o.Run(line, file, Kill{Point: m.Kill})
+	kill := Kill{Point: m.Kill}
+	if victim := o.victimOf(m); m.Strike > 0 && victim != "" {
+		kill = Kill{Point: m.Strike, Victim: victim}
+	}
+	err := o.Run(line, file, kill)
+	if m.undisturbed() {
+		o.tally.count(m.What, err == nil && o.points > 0)
+	}
 	c, _ := parse(line) // it has run
 	changed := err == nil || errors.Is(err, ErrKilled) || o.changed
 	switch {
@@ -216,15 +199,11 @@ func die(o *Operator, m Move) string {
 	return ""
 }
 
-// otherDies takes a worker or a balancer. It spares the last balancer, since a walk has no other to list.
+// otherDies takes a worker or a balancer.
 func otherDies(o *Operator, m Move) string {
-	c := o.Current()
-	others := append(c.Workers(), inventory.DedicatedBalancers(c.Spec.Hosts)...)
-	if balancers := slices.DeleteFunc(inventory.DedicatedBalancers(c.Spec.Hosts), func(ih inventory.Host) bool { return o.World.Host(ih.Name).Off() }); len(balancers) < 2 {
-		others = c.Workers()
-	}
-	if len(others) > 0 && !o.World.Host(others[m.Which%len(others)].Name).Off() {
-		o.PowerOff(others[m.Which%len(others)].Name)
+	others := inventory.HostNames(append(o.Current().Workers(), inventory.DedicatedBalancers(o.Current().Spec.Hosts)...))
+	if others = slices.DeleteFunc(others, func(name string) bool { return !o.mayDie(name) }); len(others) > 0 {
+		o.PowerOff(others[m.Which%len(others)])
 	}
 	return ""
 }
@@ -265,7 +244,13 @@ func replace(o *Operator, m Move) string {
 	return fmt.Sprintf("ha-install replace --with %s INVENTORY %s", o.newHost(), off[0])
 }
 
-func recoverQuorum(o *Operator, _ Move) string {
+// recoverQuorum mostly makes its own occasion, because a majority seldom dies by chance.
+func recoverQuorum(o *Operator, m Move) string {
+	for i := range len(o.Current().ControlPlanes()) {
+		if m.Which%3 > 0 && o.World.Leader() != "" {
+			die(o, Move{Which: m.Which + i})
+		}
+	}
 	if off := o.off(); len(off) > 0 {
 		return "ha-install recover --lost " + strings.Join(off, ",") + " INVENTORY"
 	}

@@ -51,6 +51,8 @@ type Operator struct {
 	changed bool // by the last command
 	points  int  // the cut points of the last command
 	steps   []Step
+	disks   []*sim.Disks // from before each command
+	tally   *Tally
 
 	editsByHand bool
 }
@@ -72,10 +74,9 @@ func (s *Sites) Start(t *testing.T, l Layout, f func(*testing.T, *Operator)) {
 	t.Helper()
 	start, c := s.installed(t, l), scenario.WithoutCA(l.inventory())
 	fakeclock.Run(t, func(t *testing.T) {
-		o := &Operator{t: t, sites: s, number: s.operators.Add(1), all: everyHost(c), spare: l.Masters + 1}
+		o := &Operator{t: t, sites: s, tally: &Tally{}, number: s.operators.Add(1), all: everyHost(c), spare: l.Masters + 1}
 		o.books = books{clusters: map[string][]string{}, backups: map[string][]string{}}
 		o.World = start.SlowWorld(t, o.all)
-		o.World.MayRotateCA = true
 		o.World.FollowEndpoints()
 		o.World.KeepSnapshots()
 		o.moveIn()
@@ -119,6 +120,8 @@ type Kill struct {
 	After string // or when this phase has ended: "cp-2: join", or "join" for any host
 	// When asks after each change, with the members' roles, such as "cp-4 learner".
 	When func(votes []string) bool
+	// Victim is a host that loses its power at the Point instead. The command then goes on.
+	Victim string
 }
 
 // ErrKilled is the error of a command that has reached its Kill.
@@ -136,12 +139,21 @@ func (o *Operator) pause() {
 	for _, name := range o.offAmong(o.all.ControlPlanes()) { // restored data may name it as a leader
 		o.World.FailOverLeases(name)
 	}
-	o.World.MayLoseQuorum = false
+	o.World.MayLoseQuorum, o.World.MayRotateCA = false, false
 	o.write()
 }
 
-// Run runs a command with an inventory.
+// Run runs a command with an inventory, or several that are joined by &&.
 func (o *Operator) Run(line string, file *inventory.Cluster, kill Kill) error {
+	for part := range strings.SplitSeq(line, " && ") {
+		if err := o.run(part, file, kill); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func (o *Operator) run(line string, file *inventory.Cluster, kill Kill) error {
 	o.pause()
 	c, err := parse(line)
 	if err != nil {
@@ -153,6 +165,8 @@ func (o *Operator) Run(line string, file *inventory.Cluster, kill Kill) error {
 	had := o.reachable()
 	w.ExpectPlugin(file.Spec.Network.CNI.Plugin)
 	w.MayLeave, w.MayLoseQuorum = c.hosts, c.stopsEtcd()
+	w.MayRotateCA = c.changesKeys()
+	o.disks = append(o.disks, w.CopyDisks())
 	w.MayLoseEndpoint = c.verb == "reboot" && len(file.Balancers()) == 1 // its plan says so
 	o.steps = append(o.steps, Step{Line: line, File: file})
 	err = o.execute(c, line, file, kill)
@@ -164,7 +178,11 @@ func (o *Operator) Run(line string, file *inventory.Cluster, kill Kill) error {
 		outcome = strings.Join(strings.Fields(err.Error()), " ")
 	}
 	o.note("%s  # %.200s", strings.Replace(line, "INVENTORY", o.nameOf(file), 1), outcome)
-	if o.changed = differs(before, o.snapshot(), expiries); o.changed && isRefusal(err) {
+	struck := kill.Victim != "" && o.points >= kill.Point
+	if struck {
+		o.note("# %s lost power after %d changes", kill.Victim, kill.Point)
+	}
+	if o.changed = differs(before, o.snapshot(), expiries); o.changed && isRefusal(err) && !struck {
 		o.wrong("it refused after it had changed the cluster: %v\n%.100q", err, added(before, o.snapshot()))
 	}
 	if now := o.restoreNote(); now.Token != note.Token {
@@ -209,8 +227,11 @@ func (o *Operator) execute(c command, line string, file *inventory.Cluster, kill
 			return
 		}
 		if o.points++; o.points == kill.Point || kill.When != nil && kill.When(m.Votes()) {
-			killed = true
-			w.Kill()
+			if killed = kill.Victim == ""; killed {
+				w.Kill()
+			} else {
+				w.Strike(kill.Victim)
+			}
 		}
 	})
 	ctx = w.Begin(ctx, nil)
@@ -277,7 +298,7 @@ func (o *Operator) Status(file *inventory.Cluster) status.Status {
 	defer func() { _ = s.Close() }()
 	st := status.Collect(ctx, s)
 	o.note("ha-install status %s  # %s %.300q", o.nameOf(file), st.State, st.Problems)
-	faults := o.World.Faults(inventory.HostNames(file.ControlPlanes()))
+	faults := slices.Concat(o.World.Faults(inventory.HostNames(file.ControlPlanes())), o.World.Ailments(inventory.HostNames(file.Nodes())), o.cordonFaults(file, st))
 	for _, name := range o.offAmong(file.Spec.Hosts) {
 		faults = append(faults, name+" is off")
 	}

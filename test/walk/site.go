@@ -107,6 +107,9 @@ func everyHost(c *inventory.Cluster) *inventory.Cluster {
 
 // Sites has the files and the installed clusters that walks share.
 type Sites struct {
+	// Tally counts the moves of Take.
+	Tally Tally
+
 	dirs      [2]string
 	operators atomic.Int64
 	mu        sync.Mutex

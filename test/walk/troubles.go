@@ -1,6 +1,14 @@
 package walk
 
 import (
+	"slices"
+	"strings"
+
+	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
+
+	"github.com/ha-install/ha-install/inventory"
+	"github.com/ha-install/ha-install/provision/kube"
+	"github.com/ha-install/ha-install/provision/status"
 	"github.com/ha-install/ha-install/test/sim"
 )
 
@@ -45,4 +53,98 @@ func (o *Operator) GuardNodes() {
 	o.pause()
 	o.note("# the webhook %s guards updates of Nodes", sim.Guard)
 	o.World.GuardNodes()
+}
+
+// RevertDisk gives a host the disk that it had some moves ago, and boots it.
+func (o *Operator) RevertDisk(name string, to *sim.Disks) {
+	o.pause()
+	o.note("# %s returns to an older disk", name)
+	o.destroy(name)
+	o.World.Revert(name, to)
+	o.World.PowerOn(name)
+}
+
+// damage takes the first item from Move.Item on that the host has. Half of the time its daemons notice at once.
+func damage(o *Operator, m Move) string {
+	name := o.hostOf(m)
+	ih, _ := o.Current().HostByName(name)
+	items, err := status.Declared(o.Current(), ih)
+	if err != nil {
+		o.wrong("the declaration of %s: %v", name, err)
+	}
+	if !o.mayDie(name) {
+		return ""
+	}
+	for i := range items {
+		if item := items[(m.Item+i)%len(items)]; o.Damage(name, string(item.Kind), item.Name) == nil {
+			break
+		}
+	}
+	if m.Item >= 500 {
+		o.PowerOff(name)
+		o.PowerOn(name)
+	}
+	return ""
+}
+
+func breakKubelet(o *Operator, m Move) string {
+	nodes := append(o.Current().Nodes(), slices.Repeat(o.Current().Workers(), 2)...)
+	if name := nodes[m.Which%len(nodes)].Name; o.mayDie(name) && o.Damage(name, "program", "kubelet") == nil {
+		o.Crash(name, "kubelet")
+	}
+	return ""
+}
+
+// olderDisk goes back by up to three commands.
+func olderDisk(o *Operator, m Move) string {
+	if name := o.hostOf(m); len(o.disks) > 0 && o.mayDie(name) {
+		o.RevertDisk(name, o.disks[max(0, len(o.disks)-1-m.Item%3)])
+	}
+	return ""
+}
+
+// mayDie spares what a walk could not replace: the last master with data, and the last balancer.
+func (o *Operator) mayDie(name string) bool {
+	ih, _ := o.Current().HostByName(name)
+	balancers := inventory.DedicatedBalancers(o.Current().Spec.Hosts)
+	switch {
+	case o.World.Host(name).Off():
+		return false
+	case ih.Role == inventory.RoleControlPlane:
+		return o.mayLose(name)
+	case ih.Role == inventory.RoleLoadBalancer:
+		return len(balancers)-len(o.offAmong(balancers)) > 1
+	}
+	return true
+}
+
+// victimOf returns the host that dies during a move's command, or "". The command may itself take a master away.
+func (o *Operator) victimOf(m Move) string {
+	hosts := o.Current().Spec.Hosts
+	ih := hosts[m.Item%len(hosts)]
+	if !o.mayDie(ih.Name) || ih.Role == inventory.RoleControlPlane && len(o.World.MostRecent()) < 3 {
+		return ""
+	}
+	return ih.Name
+}
+
+// cordonFaults returns those of our cordons beside which status must not pass: one that it does not mention, and all
+// if they leave no worker for the tenants.
+func (o *Operator) cordonFaults(file *inventory.Cluster, st status.Status) (faults []string) {
+	ours := func(ih inventory.Host) bool {
+		node := o.World.API.Get("nodes", "", ih.Name)
+		cordoned, _, _ := unstructured.NestedBool(node, "spec", "unschedulable") // false without a Node
+		by, _, _ := unstructured.NestedString(node, "metadata", "annotations", kube.CordonedBy)
+		return cordoned && by != ""
+	}
+	open := slices.ContainsFunc(file.Workers(), func(ih inventory.Host) bool { return !ours(ih) })
+	for _, ih := range file.Nodes() {
+		mentioned := len(st.Unfinished) > 0 || slices.ContainsFunc(st.Warnings, func(text string) bool {
+			return strings.Contains(text, ih.Name) && strings.Contains(text, "cordon")
+		})
+		if ours(ih) && (!mentioned || !open && ih.Role == inventory.RoleWorker) {
+			faults = append(faults, ih.Name+" has a cordon of ours")
+		}
+	}
+	return faults
 }

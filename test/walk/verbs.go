@@ -83,6 +83,12 @@ func (c command) stopsEtcd() bool {
 	return c.verb == "restore" || c.verb == "recover" || c.verb == "reset" || c.verb == "shutdown"
 }
 
+// changesKeys reports whether the verb may give a master a CA or a key that no other has. A restore adds
+// the retired keys that its backup needs.
+func (c command) changesKeys() bool {
+	return strings.HasPrefix(c.verb, "certs rotate-") || c.verb == "restore"
+}
+
 // scripts are the files for reboot --script.
 var scripts = map[string]string{"good.sh": "#!/bin/sh\n", "bad.sh": "#!/bin/sh\nexit 1\n"}
 
@@ -105,6 +111,9 @@ func (o *Operator) arguments(c command, file *inventory.Cluster) ([]string, erro
 	}
 	if c.lacks("backup-directory") && !slices.Contains(args, "--no-backup") {
 		args = append(args, "--backup-directory", scenario.BackupsIn(o.World).Directory)
+	}
+	if c.lacks("even-if-adopted") && file.IsAdopted() {
+		args = append(args, "--even-if-adopted")
 	}
 	if c.lacks("reason") {
 		args = append(args, "--reason", "firmware")

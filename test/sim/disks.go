@@ -1,0 +1,65 @@
+package sim
+
+import (
+	"fmt"
+	"slices"
+	"time"
+)
+
+// Disks are copies of all hosts' disks from one moment, as a hypervisor takes them.
+type Disks struct {
+	state   *State
+	data    *contents
+	written int
+}
+
+// CopyDisks must be called while no step runs.
+func (w *World) CopyDisks() *Disks {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	return &Disks{w.freeze(), w.contents(), w.written}
+}
+
+// Revert gives a host that is off its copy. Its member then lacks the writes since, and can catch up, as a real
+// one does under a leader that does not remember its log.
+func (w *World) Revert(name string, to *Disks) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	h := w.hosts[name]
+	boots, lost := h.boots, h.Lost
+	h.take(to.state.hosts[name])
+	h.boots, h.Lost, h.gone, h.secrets = boots, lost, true, nil
+	if h.stopped == nil {
+		h.stopped = to.data
+	}
+	for n := to.written + 1; n <= w.written; n++ {
+		h.Lags++
+		h.missed = append(h.missed, fmt.Sprint(orderPrefix, n))
+	}
+	h.endPower()
+}
+
+// Strike is Destroy for the function given to Watch. The run goes on, and no gate of it could have known.
+func (w *World) Strike(name string) {
+	h := w.hosts[name]
+	h.gone, w.MayLoseQuorum, w.faulted = true, true, true
+	h.endPower()
+	w.acceptLosses()
+	w.going.Go(func() {
+		<-time.After(w.after(leaseTime))
+		w.mu.Lock()
+		defer w.mu.Unlock()
+		if h.off {
+			w.moveLeases(h)
+		}
+	})
+}
+
+// replaced reports whether a restore has made a cluster that a later one has replaced.
+func (e etcdState) replaced(token string) bool {
+	var former []string
+	for c := e.before; c != nil; c = c.etcd.before {
+		former = append(former, c.etcd.token)
+	}
+	return slices.Contains(former, token)
+}
