@@ -1,7 +1,6 @@
 package cordon
 
 import (
-	"cmp"
 	"context"
 	"slices"
 
@@ -62,17 +61,17 @@ func (d *Drainer) CordonAll() phase.Phase {
 // UncordonAll lifts the drainer's cordons at the same time.
 func (d *Drainer) UncordonAll() phase.Phase {
 	ours := func(n corev1.Node) bool { return n.Annotations[kube.CordonedBy] == d.Owner }
-	return phase.Phase{
+	return PastDeadWebhooks(d.Session, phase.Phase{
 		Name: "uncordon", Done: d.noNode(ours), After: []string{"start-kubelet"},
-		Do: d.Session.WithAPI(func(ctx context.Context, client *kube.Client) error {
-			names, err := d.nodesWhere(ctx, ours)
-			return cmp.Or(err, parallel.Each(requestsAtOnce, names, func(name string) error {
-				_, err := client.Uncordon(ctx, name, d.Owner)
+		Do: func(ctx context.Context) error {
+			nodes, err := fetch.Nodes(ctx, d.Session)
+			if err != nil {
 				return err
-			}))
-		}),
+			}
+			return lift(ctx, d.Session, slices.DeleteFunc(nodes, func(n corev1.Node) bool { return !ours(n) }))
+		},
 		Explain: phase.Explains(phase.Change{Kind: phase.ChangeObject, Name: "all Nodes", Text: "take pods again, together"}),
-	}
+	})
 }
 
 // AwaitAll is AwaitWorkloads for all Nodes that are in service.
@@ -91,7 +90,10 @@ func (d *Drainer) AwaitAll() phase.Phase {
 				return err
 			}
 			names, err := d.nodesWhere(ctx, owed)
-			return cmp.Or(err, d.forget(ctx, names...))
+			if err != nil {
+				return err
+			}
+			return despiteDeadWebhooks(ctx, d.Session, func(ctx context.Context) error { return d.forget(ctx, names...) })
 		},
 		After:   []string{"uncordon"},
 		Foresee: steps.Foresees(phase.ToChange, change),

@@ -21,7 +21,7 @@ func LiftStale(s *session.Session, owners ...string) phase.Phase {
 		wanted := len(owners) == 0 || slices.Contains(owners, n.Annotations[kube.CordonedBy])
 		return !wanted || !s.Admission().StaleCordon(s.Cluster, n)
 	}
-	return steps.Over(phase.Phase{Name: "stale-cordons"}, steps.Items[corev1.Node]{
+	return PastDeadWebhooks(s, steps.Over(phase.Phase{Name: "stale-cordons"}, steps.Items[corev1.Node]{
 		Due: func(ctx context.Context) ([]corev1.Node, error) {
 			nodes, err := fetch.Nodes(ctx, s)
 			return slices.DeleteFunc(slices.Clone(nodes), kept), err
@@ -31,7 +31,7 @@ func LiftStale(s *session.Session, owners ...string) phase.Phase {
 			text := "takes pods again; its cordon is from an earlier " + n.Annotations[kube.CordonedBy]
 			return phase.Change{Kind: phase.ChangeObject, Name: "Node " + n.Name, Text: text}
 		},
-	})
+	}))
 }
 
 // lift uncordons the Nodes at the same time, each in the name of the operation that cordoned it.
