@@ -50,13 +50,13 @@ func WorkflowWith(o Options) session.Workflow {
 			Begin:        first.begin,
 			Safe:         func() bool { return len(bareMasters(k)) > 0 },
 			KeepsMasters: func() bool { return len(bareMasters(k)) == 0 },
-			Stages:       func() []phase.Stage { return ownStages(k, o, missing) },
+			Stages:       func() []phase.Stage { return ownStages(k, o, missing, first.staleCordons) },
 			Inputs:       k.PlanInputs,
 		}, err
 	}}
 }
 
-func ownStages(k *node.Kit, o Options, missing unavailable) []phase.Stage {
+func ownStages(k *node.Kit, o Options, missing unavailable, staleCordons []string) []phase.Stage {
 	if limit := k.Admission().Limit; limit != nil {
 		return append(joinOnly(k, missing.lacks), phase.One(notApplied(limit)))
 	}
@@ -65,7 +65,7 @@ func ownStages(k *node.Kit, o Options, missing unavailable) []phase.Stage {
 		hooks = withAddons(k, o.Consent)
 	}
 	hooks.workloads, hooks.Lacks = o.Workloads, missing.lacks
-	return lookingAhead(k, append(Stages(k, hooks), missing.stages()...))
+	return lookingAhead(k, append(Stages(k, hooks.liftingCordons(k, staleCordons)), missing.stages()...))
 }
 
 // slowPreflight is far more than a preflight takes, unless a host is overwhelmed by the look-ahead.

@@ -43,6 +43,7 @@ type opening struct {
 	*node.Kit
 	sampling, connecting sync.WaitGroup
 	enough               context.CancelFunc // nil unless it has warmed up
+	staleCordons         []string
 }
 
 // warmUp is for a slow link, where handshakes take longer than the survey that says whether they are needed.
@@ -78,7 +79,7 @@ func (o *opening) begin(ctx context.Context) error {
 		if o.enough == nil {
 			o.sampling.Go(func() { o.sample(ctx) })
 		}
-		surveyNodes(ctx, o.Kit)
+		o.staleCordons = staleCordons(o.Kit, surveyNodes(ctx, o.Kit))
 		o.sampling.Wait()
 	}
 	return err

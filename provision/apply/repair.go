@@ -24,7 +24,8 @@ const surveyNodesLimit = 5 * time.Second
 
 // surveyNodes notes in k.Facts which nodes need a repair, so that a healthy cluster gets no steps
 // for it. If that cannot be read, every node gets the steps, and they look for themselves.
-func surveyNodes(ctx context.Context, k *node.Kit) {
+// It returns the Nodes by name.
+func surveyNodes(ctx context.Context, k *node.Kit) map[string]*corev1.Node {
 	running, _ := k.SplitByInService(k.Cluster.Nodes())
 	nodes, links, err := readNodes(ctx, k, running)
 	for _, ih := range running {
@@ -35,6 +36,7 @@ func surveyNodes(ctx context.Context, k *node.Kit) {
 			err != nil && slices.ContainsFunc(ih.Taints, func(t inventory.Taint) bool { return t.Effect == string(corev1.TaintEffectNoExecute) })
 		k.Facts[ih.Name] = f
 	}
+	return nodes
 }
 
 // readNodes asks the API and the hosts at the same time.

@@ -44,7 +44,7 @@ func (c *evaluation) causes() []Cause {
 	if len(sure)+len(vague) == 0 {
 		sure = c.redundancyCauses()
 	}
-	return slices.Concat([]Cause{}, c.inventoryCauses(), sure, c.extensionCauses(), vague, c.uncheckedCauses())
+	return slices.Concat([]Cause{}, c.inventoryCauses(), sure, c.cordonCauses(), c.extensionCauses(), vague, c.uncheckedCauses())
 }
 
 // accessCauses precede those whose commands need the API.

@@ -74,6 +74,7 @@ func Collect(ctx context.Context, s *session.Session) Status {
 		st.LinkRoundTrip = units.Seconds(distance.Round(time.Millisecond))
 	}
 	st.found, st.Running = st.find(s.Cluster, reading), runningOperations(st.Hosts)
+	st.cordons = findCordons(s.Cluster, st.found, known.nodes)
 	st.Took = units.Seconds(time.Since(began).Round(time.Millisecond))
 	st.Evaluate()
 	return st

@@ -114,7 +114,7 @@ func (c *evaluation) node(h HostStatus) {
 	if was := h.nodeFacts.otherAddress; was != "" {
 		c.problem("%s: node: it has the address %s, and the inventory says %s", h.Name, was, h.address)
 	}
-	if h.nodeFacts.cordoned && len(c.st.Running) == 0 && !c.st.found.Has(gatekeeper.Shutdown) {
+	if h.nodeFacts.cordoned && len(c.st.Running) == 0 && !c.st.found.Has(gatekeeper.Shutdown) && !slices.Contains(c.st.cordons.stale, h.Name) {
 		c.warn("%s: node: it is cordoned, and gets no new pods; if that is not meant, run kubectl uncordon %s", h.Name, h.Name)
 	}
 }

@@ -68,6 +68,7 @@ func (st *Status) Evaluate() {
 	c.backups()
 	c.renewals()
 	c.unfinished()
+	c.cordons()
 	if st.LeaderErr != "" {
 		c.problem("leaders: %s", st.LeaderErr)
 	}

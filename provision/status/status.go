@@ -75,6 +75,7 @@ type Status struct {
 	edits          []handedit.Finding // of ConfigMaps
 	lockedOut      bool
 	noRoomForPods  bool
+	cordons        cordons
 	found          gatekeeper.Found
 	extensions     extensions
 	plugin         *Cause // what is wrong with the agents of the pod network
