@@ -28,10 +28,13 @@ given up by start.`
 
 const startHelp = `start follows a shutdown. Power the hosts on before or after you run it.
 
-It waits for all hosts, checks their clocks, and renews certificates that have expired.
-When every Node works, it lifts the shutdown's cordons together, so that pods do not
+It waits for all hosts to boot, compares their clocks, and renews certificates that have
+expired. When the Nodes work, it lifts the shutdown's cordons together, so that pods do not
 crowd onto the first hosts. Your own cordons stay. The run ends when the workloads are
-as ready as before the shutdown.`
+as ready as before the shutdown.
+
+If a host does not work, the others start without it. The run then names that host
+and fails, and status says how to repair it.`
 
 const (
 	podTimeout  = 10 * time.Minute
@@ -48,7 +51,7 @@ func newShutdown() *cobra.Command {
   ha-install shutdown --confirm prod inventory.yaml`,
 	})
 	f.add(c)
-	addSilentHostsFlag(c, &o)
+	c.Flags().StringSliceVar(&o.Without, "leave-out", nil, "go on without these hosts if they do not answer")
 	c.Flags().DurationVar(&o.PodTimeout, "pod-timeout", podTimeout, "how long to wait for the pods with each kind of volume to end")
 	c.RunE = func(c *cobra.Command, args []string) error {
 		if err := requireSecond("pod-timeout", o.PodTimeout); err != nil {
@@ -77,7 +80,7 @@ func newStart() *cobra.Command {
   ha-install start --leave-out w-3 inventory.yaml`,
 	})
 	f.Add(c)
-	addSilentHostsFlag(c, &o)
+	c.Flags().StringSliceVar(&o.Without, "leave-out", nil, "neither wait for these hosts nor check them")
 	addWorkloadWaitFlags(c, &o.Workloads)
 	c.Flags().DurationVar(&o.Timeout, "timeout", bootTimeout, "how long to wait for the hosts to boot")
 	c.RunE = func(c *cobra.Command, args []string) error {
@@ -95,10 +98,6 @@ func newStart() *cobra.Command {
 		return f.Run(c, args, task)
 	}
 	return c
-}
-
-func addSilentHostsFlag(c *cobra.Command, o *reboot.ShutdownOptions) {
-	c.Flags().StringSliceVar(&o.Without, "leave-out", nil, "go on without these hosts if they do not answer")
 }
 
 // wholeClusterTask loads the inventory, and checks the names of --leave-out.

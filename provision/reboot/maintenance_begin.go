@@ -22,9 +22,6 @@ import (
 	"github.com/ha-install/ha-install/provision/system"
 )
 
-// maintenanceCordon marks the cordon of a Node that is out of service.
-const maintenanceCordon = "maintenance"
-
 // MaintenanceOptions configure both commands of a maintenance.
 type MaintenanceOptions struct {
 	Host      inventory.Host
@@ -43,7 +40,7 @@ type maintenance struct {
 }
 
 func newMaintenance(k *node.Kit, o MaintenanceOptions) *maintenance {
-	return &maintenance{k, o, &cordon.Drainer{Session: k.Session, Owner: maintenanceCordon, Options: o.Drain, Workloads: o.Workloads}}
+	return &maintenance{k, o, &cordon.Drainer{Session: k.Session, Owner: gatekeeper.MaintenanceCordon, Options: o.Drain, Workloads: o.Workloads}}
 }
 
 // BeginMaintenance drains a host, and stops its part of the cluster until EndMaintenance.

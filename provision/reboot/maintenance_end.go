@@ -2,15 +2,21 @@ package reboot
 
 import (
 	"context"
+	"errors"
+	"fmt"
 	"maps"
 	"slices"
 
+	corev1 "k8s.io/api/core/v1"
+
 	"github.com/ha-install/ha-install/inventory"
 	"github.com/ha-install/ha-install/provision/balancer"
+	"github.com/ha-install/ha-install/provision/cordon"
 	"github.com/ha-install/ha-install/provision/etcd"
 	"github.com/ha-install/ha-install/provision/failure"
 	"github.com/ha-install/ha-install/provision/gate"
 	"github.com/ha-install/ha-install/provision/host"
+	"github.com/ha-install/ha-install/provision/internal/fetch"
 	"github.com/ha-install/ha-install/provision/internal/gatekeeper"
 	"github.com/ha-install/ha-install/provision/internal/hold"
 	"github.com/ha-install/ha-install/provision/internal/rejoin"
@@ -27,6 +33,8 @@ import (
 
 // EndMaintenance checks and repairs a host that is out of service, starts it, and proves it before it gets
 // clients and pods. It needs no other host and no quorum, because this host may be what quorum lacks.
+// Once the host has passed its preflight, the maintenance ends even if a later step fails: only then may
+// other verbs repair or replace it.
 func EndMaintenance(o MaintenanceOptions) session.Workflow {
 	return session.Workflow{Verb: "maintenance end", Includes: o.includes, Open: func(_ context.Context, s *session.Session) (session.Job, error) {
 		for name, err := range maps.Clone(s.Down()) {
@@ -36,9 +44,9 @@ func EndMaintenance(o MaintenanceOptions) session.Workflow {
 		}
 		r := &comeback{maintenance: newMaintenance(&node.Kit{Session: s}, o)}
 		return session.Job{
-			Begin: r.begin, Stages: r.start, Then: r.finish,
+			Begin: r.begin, Stages: r.check, Then: r.finish,
 			Safe:    func() bool { return !isNode(o.Host) }, // a restore cannot end without a balancer
-			Preview: func(context.Context) ([]phase.Stage, error) { return r.proofs(), nil },
+			Preview: r.preview,
 		}, s.RequireAll()
 	}}
 }
@@ -46,12 +54,13 @@ func EndMaintenance(o MaintenanceOptions) session.Workflow {
 // comeback is one run of EndMaintenance.
 type comeback struct {
 	*maintenance
-	due     bool
-	urgent  bool // there is no quorum, or a restore is unfinished
-	removed bool // an interrupted remove has taken its member or its files
+	due       bool
+	unchecked string // why the host starts without checks and repairs, or ""
+	removed   bool   // an interrupted remove has taken its member or its files
+	cordoned  bool   // its maintenance is over, and has left the cordon
 }
 
-func (r *comeback) begin(ctx context.Context) (err error) {
+func (r *comeback) begin(ctx context.Context) error {
 	marked, err := r.On(r.Host.Name).Stat(ctx, gatekeeper.OutOfServiceFile, layout.MarkerFile)
 	if err != nil {
 		return err
@@ -60,21 +69,34 @@ func (r *comeback) begin(ctx context.Context) (err error) {
 		if len(marked) == 0 {
 			return r.refuseBare()
 		}
+		n, err := fetch.Node(ctx, r.Session, r.Host.Name) // without an API, there is nothing to do
+		r.cordoned = err == nil && n.Annotations[kube.CordonedBy] == gatekeeper.MaintenanceCordon
 		return nil
 	}
 	v := r.Etcd.ProbeSettled(ctx, etcd.Options{ReadOnly: true, NoSpace: true})
-	if r.urgent = !v.State.HasQuorum() || r.Admission().Has(gatekeeper.Restore); r.urgent {
-		err = r.Survey(ctx)
-	} else if r.Kit, err = node.Open(ctx, r.Session); err == nil {
-		err = r.FindStartingPoint(ctx)
-	}
-	if err != nil {
+	urgent := !v.State.HasQuorum() || r.Admission().Has(gatekeeper.Restore)
+	if err := r.survey(ctx, urgent); err != nil {
 		return err
 	}
 	member := slices.ContainsFunc(v.Members, func(m quorum.Member) bool { return m.Name == r.Host.Name && m.Role != quorum.NoRole })
-	r.removed = isNode(r.Host) && !r.Facts[r.Host.Name].Node || isMaster(r.Host) && !r.urgent && !member
+	r.removed = isNode(r.Host) && !r.Facts[r.Host.Name].Node || isMaster(r.Host) && !urgent && !member
 	rejoin.GoOnWithoutBare(r.Kit, r.Cluster.Spec.Hosts, r.Host.Name)
 	return nil
+}
+
+// survey also opens the software for the repairs, if there is time for them and this machine has it.
+func (r *comeback) survey(ctx context.Context, urgent bool) error {
+	if urgent {
+		r.unchecked = "etcd has no quorum or is being rebuilt"
+		return r.Survey(ctx)
+	}
+	withSoftware, err := node.Open(ctx, r.Session)
+	if err != nil {
+		r.unchecked = "this machine lacks the cluster's software (" + err.Error() + ")"
+		return r.Survey(ctx)
+	}
+	r.Kit = withSoftware
+	return r.FindStartingPoint(ctx)
 }
 
 func (r *comeback) refuseBare() error {
@@ -85,25 +107,35 @@ func (r *comeback) refuseBare() error {
 	return &failure.ConflictError{What: r.Host.Name + " has no files of the cluster", Why: "it was reinstalled, or has never joined", Run: run + ", which joins it"}
 }
 
-func (r *comeback) start() []phase.Stage {
-	if !r.due {
+// check returns the steps whose failure leaves the host out of service.
+func (r *comeback) check() []phase.Stage {
+	switch {
+	case !r.due:
 		return nil
-	}
-	start := hold.Release(r.Session, r.Host, hold.Kubelet)
-	if r.removed {
+	case r.removed:
 		text := "warning: the removal of " + r.Host.Name + " was interrupted, so it cannot serve; run ha-install status INVENTORY"
 		return []phase.Stage{phase.Chain(hold.Lift(r.Session, r.Host), r.forget(), phase.Announce("report", text, nil))}
-	}
-	if r.urgent {
-		text := "warning: etcd has no quorum or is being rebuilt, so " + r.Host.Name + " starts without checks and repairs; run ha-install apply INVENTORY afterwards"
-		return []phase.Stage{phase.Chain(phase.Announce("urgent", text, nil), start, hold.Release(r.Session, r.Host, hold.Keepalived))}
+	case r.unchecked != "":
+		text := "warning: " + r.unchecked + ", so " + r.Host.Name + " starts without checks and repairs; run ha-install apply INVENTORY afterwards"
+		return []phase.Stage{phase.One(phase.Announce("urgent", text, nil))}
 	}
 	own := func(f preflight.Finding) bool { return f.Host == r.Host.Name }
-	return []phase.Stage{phase.One(node.PreflightOnly(r.Kit, own)), phase.Chain(r.repairs()...), phase.One(r.keepingClientsAway(start))}
+	return []phase.Stage{phase.One(node.PreflightOnly(r.Kit, own))}
+}
+
+func (r *comeback) start() phase.Stage {
+	kubelet := hold.Release(r.Session, r.Host, hold.Kubelet)
+	if r.unchecked != "" {
+		return phase.Chain(kubelet, hold.Release(r.Session, r.Host, hold.Keepalived))
+	}
+	return phase.One(r.keepingClientsAway(kubelet))
 }
 
 // repairs are apply's steps for this host. They also bring what the cluster has changed meanwhile.
 func (r *comeback) repairs() (phases []phase.Phase) {
+	if r.unchecked != "" {
+		return nil
+	}
 	stages := append(node.OpenFirewalls(r.Kit), phase.One(node.InstallSoftware(r.Kit, r.Host)))
 	if isNode(r.Host) {
 		stages = append(stages, phase.Chain(node.Configure(r.Kit, r.Host), node.Images(r.Kit, r.Host)))
@@ -146,33 +178,94 @@ func (r *comeback) otherAPIServersReady(ctx context.Context) bool {
 	}) == nil
 }
 
+func (r *comeback) preview(ctx context.Context) ([]phase.Stage, error) {
+	if r.cordoned {
+		return []phase.Stage{r.takePods(ctx)}, nil
+	}
+	if !r.due || r.removed {
+		return nil, nil
+	}
+	return []phase.Stage{phase.Chain(r.repairs()...), r.start(), r.serve(), r.takePods(ctx), r.end()}, nil
+}
+
+// finish starts the host even if a repair has failed, since it may work all the same.
 func (r *comeback) finish(ctx context.Context, run *phase.Runner) error {
+	if r.cordoned {
+		return run.Run(ctx, []phase.Stage{r.takePods(ctx)})
+	}
 	if !r.due || r.removed {
 		return nil
+	}
+	gaps := run.Run(ctx, []phase.Stage{phase.Chain(r.repairs()...)})
+	if interrupted(ctx, gaps) {
+		return gaps
+	}
+	err := r.bringBack(ctx, run)
+	if interrupted(ctx, err) {
+		return err
+	}
+	if err == nil && gaps == nil {
+		return run.Run(ctx, []phase.Stage{r.end()})
+	}
+	gaps = phase.Join(gaps, err)
+	if err := run.Run(ctx, []phase.Stage{phase.Chain(hold.Lift(r.Session, r.Host), r.forget())}); err != nil {
+		return phase.Join(gaps, err)
+	}
+	return fmt.Errorf("the maintenance of %s has ended, but a step has failed\nwhy: %w\nrun: ha-install status INVENTORY, which names the repair", r.Host.Name, gaps)
+}
+
+// interrupted reports whether the operator, or another one, has ended the run.
+func interrupted(ctx context.Context, err error) bool {
+	return err != nil && (ctx.Err() != nil || errors.As(err, new(*phase.StoppedError)))
+}
+
+func (r *comeback) bringBack(ctx context.Context, run *phase.Runner) error {
+	if err := run.Run(ctx, []phase.Stage{r.start()}); err != nil {
+		return err
 	}
 	if err := renew.Expired(ctx, r.Session, run); err != nil {
 		return err
 	}
-	return run.Run(ctx, r.proofs())
+	if err := run.Run(ctx, []phase.Stage{r.serve()}); err != nil {
+		return err
+	}
+	return run.Run(ctx, []phase.Stage{r.takePods(ctx)})
 }
 
-func (r *comeback) proofs() []phase.Stage {
-	if !r.due || r.removed {
-		return nil
-	}
+// serve proves the host, and gives it clients.
+func (r *comeback) serve() phase.Stage {
 	s, ih := r.Session, r.Host
 	keepalived := hold.Release(s, ih, hold.Keepalived)
 	if r.Cluster.Balances(ih) {
 		keepalived.Gate = []phase.Check{gate.UnitActive(s, ih, "haproxy"), gate.UnitActive(s, ih, "keepalived"), balancer.OneVIPHolder(r.Kit)}
 	}
-	return []phase.Stage{phase.Chain(afterStart(slices.Concat(
+	return afterStart(slices.Concat(
 		when(isNode(ih), proveNode(s, ih)),
 		when(isMaster(ih), balancer.ReadmitAfter(r.Kit, ih, "start-kubelet")),
 		when(hold.HasKeepalived(r.Cluster, ih), keepalived),
-		when(isNode(ih), verifyPods(s, ih), r.drainer.Uncordon(ih)),
-		[]phase.Phase{r.forget()},
-		when(isNode(ih), r.drainer.AwaitWorkloads(ih.Name)),
-	))...)}
+	))
+}
+
+// takePods checks the pod network between this Node and those that are ready. No other one is this run's business.
+func (r *comeback) takePods(ctx context.Context) phase.Stage {
+	if !isNode(r.Host) {
+		return phase.Stage{}
+	}
+	ready := r.Only(func(inventory.Host) bool { return true })
+	nodes, _ := fetch.Nodes(ctx, r.Session) // the check reports an API that does not answer
+	for _, n := range nodes {
+		isReady := func(c corev1.NodeCondition) bool {
+			return c.Type == corev1.NodeReady && c.Status == corev1.ConditionTrue
+		}
+		if n.Name != r.Host.Name && r.Cluster.Spec.Network.CNI.Managed() && !slices.ContainsFunc(n.Status.Conditions, isReady) {
+			ready.GoOnWithout(n.Name, "its Node is not ready")
+		}
+	}
+	return afterStart([]phase.Phase{verifyPods(ready, r.Host), cordon.PastDeadWebhooks(r.Session, r.drainer.Uncordon(r.Host))})
+}
+
+func (r *comeback) end() phase.Stage {
+	return afterStart(append([]phase.Phase{r.forget()}, when(isNode(r.Host), r.drainer.AwaitWorkloads(r.Host.Name))...))
 }
 
 func (r *comeback) forget() phase.Phase {
@@ -180,19 +273,16 @@ func (r *comeback) forget() phase.Phase {
 }
 
 // afterStart keeps a plan from asking an API that may come only with the host.
-func afterStart(phases []phase.Phase) []phase.Phase {
+func afterStart(phases []phase.Phase) phase.Stage {
 	for i := range phases {
 		if phases[i].Done != nil {
 			phases[i].After = append(phases[i].After, "start-kubelet")
 		}
 	}
-	return phases
+	return phase.Chain(phases...)
 }
 
 func proveNode(s *session.Session, ih inventory.Host) phase.Phase {
-	p := phase.Phase{Name: "prove", Host: ih.Name, Gate: append(hold.Serves(s, ih), inService(s, ih)...), GateTimeout: timing.RestartTimeout}
-	if isMaster(ih) {
-		return gate.Watched(s, ih, p)
-	}
-	return p
+	checks := append(hold.Serves(s, ih), inService(s, ih)...)
+	return gate.UnlessSick(s, ih, phase.Phase{Name: "prove", Host: ih.Name, Gate: checks, GateTimeout: timing.RestartTimeout})
 }

@@ -9,6 +9,8 @@ import (
 	"strings"
 	"time"
 
+	admissionv1 "k8s.io/api/admissionregistration/v1"
+
 	"github.com/ha-install/ha-install/inventory"
 	"github.com/ha-install/ha-install/provision/certs"
 	"github.com/ha-install/ha-install/provision/controlplane"
@@ -16,6 +18,7 @@ import (
 	"github.com/ha-install/ha-install/provision/failure"
 	"github.com/ha-install/ha-install/provision/gate"
 	"github.com/ha-install/ha-install/provision/host"
+	"github.com/ha-install/ha-install/provision/internal/admission"
 	"github.com/ha-install/ha-install/provision/internal/applied"
 	"github.com/ha-install/ha-install/provision/internal/gatekeeper"
 	"github.com/ha-install/ha-install/provision/internal/hostio"
@@ -37,7 +40,7 @@ import (
 
 // ShutdownOptions configure Shutdown and Start.
 type ShutdownOptions struct {
-	Without    []string // hosts of any role that do not answer
+	Without    []string // hosts of any role; Shutdown includes those that answer
 	Backup     snapshot.Options
 	PodTimeout time.Duration // for the pods with volumes to end
 	Workloads  cordon.Patience
@@ -52,15 +55,9 @@ type wholeCluster struct {
 	drainer *cordon.Drainer
 }
 
-// openCluster includes a host that answers, even if it was named: it would be left running, or unproven.
 func openCluster(s *session.Session, o ShutdownOptions) *wholeCluster {
-	for _, name := range o.Without {
-		if s.Down()[name] != nil {
-			s.GoOnWithout(name, session.ErrLeftOutByName.Error())
-		}
-	}
-	drain := kube.DrainOptions{Timeout: o.PodTimeout}
-	return &wholeCluster{&node.Kit{Session: s}, o, &cordon.Drainer{Session: s, Owner: "shutdown", Options: drain, Workloads: o.Workloads}}
+	drainer := &cordon.Drainer{Session: s, Owner: gatekeeper.ShutdownCordon, Options: kube.DrainOptions{Timeout: o.PodTimeout}, Workloads: o.Workloads}
+	return &wholeCluster{&node.Kit{Session: s}, o, drainer}
 }
 
 func (c *wholeCluster) requireHosts() error {
@@ -75,9 +72,11 @@ func (c *wholeCluster) requireHosts() error {
 // disables no unit, so power alone brings the control plane back.
 func Shutdown(o ShutdownOptions) session.Workflow {
 	return session.Workflow{Verb: "shutdown", Open: func(ctx context.Context, s *session.Session) (session.Job, error) {
-		begun, _ := s.Where(ctx, s.Connected(s.Cluster.ControlPlanes()), hostio.Has(gatekeeper.ShutdownFile)) // the survey reports errors
-		if len(begun) > 0 {                                                                                   // the hosts that are off have had their turn
-			o.Without = inventory.HostNames(s.Cluster.Spec.Hosts)
+		begun := hasBegun(ctx, s)                // the hosts that are off have had their turn then
+		for name := range maps.Clone(s.Down()) { // one that answers is included even if it was named: it would be left running
+			if begun || slices.Contains(o.Without, name) {
+				s.GoOnWithout(name, session.ErrLeftOutByName.Error())
+			}
 		}
 		c := openCluster(s, o)
 		var stages []phase.Stage
@@ -87,6 +86,17 @@ func Shutdown(o ShutdownOptions) session.Workflow {
 		}
 		return session.Job{Begin: begin, KeepsMasters: func() bool { return true }, Stages: func() []phase.Stage { return stages }}, c.requireHosts()
 	}}
+}
+
+// hasBegun reports whether a shutdown is unfinished. The survey reports the masters that cannot be read.
+func hasBegun(ctx context.Context, s *session.Session) bool {
+	if len(s.Down()) == 0 { // it makes no difference
+		return false
+	}
+	masters, _ := session.Gather(ctx, s, s.Connected(s.Cluster.ControlPlanes()), func(ctx context.Context, ih inventory.Host, h host.Host) (gatekeeper.Host, error) {
+		return gatekeeper.ReadHost(ctx, h, ih.Role)
+	})
+	return gatekeeper.Find(s.Cluster, gatekeeper.Reading{Hosts: masters}).Has(gatekeeper.Shutdown)
 }
 
 func (c *wholeCluster) survey(ctx context.Context) error {
@@ -111,12 +121,22 @@ func (c *wholeCluster) shutDown(ctx context.Context) (stages []phase.Stage, _ er
 	if _, err := c.AnyAPI(ctx); err == nil || !resumes { // else an earlier run has got past the pods
 		stages = append(stages, phase.Chain(c.recordShutdown(), c.drainer.CordonAll(), c.drainer.StopPodsWithVolumes()))
 	}
-	return append(stages,
-		phase.InParallel(c.Cluster.Workers(), c.powerOffWorker),
+	bastions := findBastions(ctx, c.Session)
+	isBastion := func(ih inventory.Host) bool { return slices.Contains(bastions, ih.Name) }
+	butBastions := func(hosts []inventory.Host) []inventory.Host {
+		return slices.DeleteFunc(slices.Clone(hosts), isBastion)
+	}
+	stages = append(stages,
+		phase.InParallel(butBastions(c.Cluster.Workers()), c.powerOffWorker),
 		phase.InParallel(masters, func(ih inventory.Host) phase.Phase { return c.stop("stop-api", ih, "") }),
 		phase.InParallel(masters, func(ih inventory.Host) phase.Phase { return c.stop("stop-etcd", ih, layout.EtcdArgument(ih)) }),
-		phase.InParallel(inventory.DedicatedBalancers(c.Cluster.Spec.Hosts), c.powerOff),
-		phase.InParallel(masters, c.powerOff),
+		phase.InParallel(butBastions(inventory.DedicatedBalancers(c.Cluster.Spec.Hosts)), c.powerOff),
+		phase.InParallel(butBastions(masters), c.powerOff),
+	)
+	if last := slices.DeleteFunc(slices.Clone(c.Cluster.Spec.Hosts), func(ih inventory.Host) bool { return !isBastion(ih) }); len(last) > 0 {
+		stages = append(stages, phase.InParallel(last, c.powerOff))
+	}
+	return append(stages,
 		phase.One(phase.Announce("report", "the last hosts power off in a few seconds\nto start the cluster, power all hosts on, and run "+gatekeeper.StartCommand, nil)),
 	), nil
 }
@@ -131,6 +151,7 @@ func (c *wholeCluster) ready() phase.Phase {
 		if err := status.RequireBootable(ctx, c.Session, c.Remaining(c.Cluster.Spec.Hosts)); err != nil {
 			phase.Tell(ctx, "warning: "+err.Error())
 		}
+		warnOfWebhooks(ctx, client)
 		phase.Tell(ctx, timeOff(status.CollectCertificates(ctx, c.ConnectedSubset(), 0)))
 		return err
 	}
@@ -138,6 +159,19 @@ func (c *wholeCluster) ready() phase.Phase {
 		gate.QuorumWith(c.Session, quorum.Want{What: "before the shutdown", Learners: quorum.AnyLearners}),
 		{Name: "the Nodes and the certificates", Run: c.WithAPI(outlook)},
 	}}
+}
+
+// warnOfWebhooks names those that guard Nodes. Their pods cannot run before the start has lifted a cordon.
+func warnOfWebhooks(ctx context.Context, client *kube.Client) {
+	all, err := admission.Webhooks(ctx, client)
+	if err != nil {
+		phase.Tell(ctx, "warning: "+err.Error())
+	}
+	for _, w := range all {
+		if w.Intercepts(admissionv1.Update, "", "nodes") {
+			phase.Tell(ctx, "warning: the webhook "+w.Name+" guards updates of Nodes; if it does not answer, the start bypasses it to lift the cordons")
+		}
+	}
 }
 
 // timeOff says how long the certificates allow a cluster to stay off.
@@ -162,7 +196,8 @@ func (c *wholeCluster) recordShutdown() phase.Phase {
 		Name: "record",
 		Do: func(ctx context.Context) error {
 			run := applied.Run{At: time.Now().UTC().Truncate(time.Second), By: c.Operation.Operator, Command: c.Operation.Command}
-			return rejoin.Record(ctx, c.Session, gatekeeper.ShutdownFile, run)
+			record := gatekeeper.ShutdownRecord{Run: run, Serial: c.Admission().LastShutdown.Serial + 1}
+			return rejoin.Record(ctx, c.Session, gatekeeper.ShutdownFile, record)
 		},
 		Explain: explain(phase.ChangeFile, gatekeeper.ShutdownFile, "notes that the cluster waits for its start"),
 	}
@@ -218,7 +253,16 @@ func (c *wholeCluster) powerOffWorker(ih inventory.Host) phase.Phase {
 		if _, err := c.On(ih.Name).Stat(asking, ImminentFile); err == nil {
 			return errors.New("it still answers")
 		}
-		return ctx.Err()
+		return c.requireLink(ctx)
 	}}}
 	return p
+}
+
+// requireLink tells a host that is off from a link that is down, by a master that still answers.
+func (c *wholeCluster) requireLink(ctx context.Context) error {
+	answers, err := session.Gather(ctx, c.Session, c.Cluster.ControlPlanes(), hostio.Has(ImminentFile))
+	if len(answers) == 0 {
+		return fmt.Errorf("it does not answer, but neither does any master: %w", err)
+	}
+	return nil
 }

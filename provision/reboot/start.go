@@ -1,76 +1,121 @@
 package reboot
 
 import (
-	"cmp"
 	"context"
 	"errors"
-	"fmt"
 	"slices"
-	"strconv"
 	"strings"
 	"time"
 
 	"github.com/ha-install/ha-install/inventory"
+	"github.com/ha-install/ha-install/provision/gate"
 	"github.com/ha-install/ha-install/provision/host"
 	"github.com/ha-install/ha-install/provision/internal/gatekeeper"
 	"github.com/ha-install/ha-install/provision/internal/hold"
 	"github.com/ha-install/ha-install/provision/internal/hostio"
-	"github.com/ha-install/ha-install/provision/internal/rejoin"
 	"github.com/ha-install/ha-install/provision/phase"
 	"github.com/ha-install/ha-install/provision/renew"
 	"github.com/ha-install/ha-install/provision/session"
+	"github.com/ha-install/ha-install/provision/system"
+	"github.com/ha-install/ha-install/templates/timing"
 )
 
-// Start follows a Shutdown, once the hosts have power. It lifts the cordons only when every Node works, so
-// that the pods do not crowd onto the first ones.
+// Start follows a Shutdown, once the hosts have power. It lifts the cordons together, when the Nodes that can
+// work do. It finishes without the other hosts, as long as most masters are sound, and names them in its error.
 func Start(o ShutdownOptions) session.Workflow {
-	return session.Workflow{Verb: "start", Open: func(_ context.Context, s *session.Session) (session.Job, error) {
-		c := openCluster(s, o)
-		return session.Job{
-			Begin: c.survey, Stages: c.wake,
-			Then: func(ctx context.Context, run *phase.Runner) error {
-				if err := renew.Expired(ctx, s, run); err != nil {
-					return err
-				}
-				return run.Run(ctx, c.resume())
-			},
-			Preview: func(context.Context) ([]phase.Stage, error) { return c.resume(), nil },
-		}, c.requireHosts()
+	anyHost := func(inventory.Host) bool { return true }
+	return session.Workflow{Verb: "start", CanSpare: anyHost, Open: func(_ context.Context, s *session.Session) (session.Job, error) {
+		leaveOut(s, o.Without)
+		c := &startup{wholeCluster: openCluster(s, o), clocks: clocks{Session: s}}
+		preview := func(context.Context) ([]phase.Stage, error) { return append(c.resume(), c.awaitPods()), nil }
+		return session.Job{Begin: c.survey, Stages: c.wake, Then: c.finish, Preview: preview}, c.requireHosts()
 	}}
 }
 
+// leaveOut goes on without the named hosts, and without those that do not answer. A master that answers stays
+// in if quorum needs it.
+func leaveOut(s *session.Session, named []string) {
+	for _, name := range named {
+		if s.Down()[name] != nil {
+			s.GoOnWithout(name, session.ErrLeftOutByName.Error())
+		}
+	}
+	s.LeaveOut(s.Down()) // if they are too many, requireHosts names them
+	for _, name := range named {
+		s.LeaveOut(map[string]error{name: session.ErrLeftOutByName})
+	}
+}
+
+// startup is one run of Start.
+type startup struct {
+	*wholeCluster
+	clocks clocks
+}
+
 // wake starts the kubelets that an interrupted shutdown has stopped.
-func (c *wholeCluster) wake() []phase.Stage {
+func (c *startup) wake() []phase.Stage {
 	return []phase.Stage{
-		phase.One(phase.Phase{Name: "clocks", Gate: []phase.Check{c.clocksAgree()}}),
+		phase.One(c.clocks.phase()),
 		phase.InParallel(c.Cluster.Nodes(), func(ih inventory.Host) phase.Phase { return hold.Release(c.Session, ih, hold.Kubelet) }),
 	}
 }
 
-// clocksAgree waits for the time services. A host whose battery ran flat would reject every certificate, and sign wrong ones.
-func (c *wholeCluster) clocksAgree() phase.Check {
-	return phase.Check{Name: "the hosts' clocks", Run: func(ctx context.Context) error {
-		return c.Each(ctx, c.Cluster.Spec.Hosts, func(ctx context.Context, _ inventory.Host, h host.Host) error {
-			out, err := h.Query(ctx, "date", "+%s")
-			seconds, unread := strconv.ParseInt(strings.TrimSpace(string(out)), 10, 64)
-			if off := time.Since(time.Unix(seconds, 0)).Abs(); err == nil && unread == nil && off > time.Minute {
-				return fmt.Errorf("its clock is %s from this machine's; run there: timedatectl set-ntp true", off.Round(time.Second))
-			}
-			return cmp.Or(err, unread)
-		})
-	}}
+func (c *startup) finish(ctx context.Context, run *phase.Runner) error {
+	if err := c.renewExpired(ctx, run); err != nil {
+		return err
+	}
+	if err := run.Run(ctx, c.resume()); err != nil {
+		return err
+	}
+	return run.Run(ctx, []phase.Stage{c.awaitPods()})
 }
 
-func (c *wholeCluster) resume() []phase.Stage {
-	forget := phase.Phase{
+// backdating is how long before its signing a certificate is valid.
+const backdating = 5 * time.Minute
+
+// renewExpired judges and signs by this machine's clock, so it must be close to that of the hosts.
+func (c *startup) renewExpired(ctx context.Context, run *phase.Runner) error {
+	if c.clocks.ahead.Abs() >= backdating {
+		run.Notify("warning: did not look for expired certificates; set the clocks, and run ha-install certs check INVENTORY")
+		return nil
+	}
+	return renew.Expired(ctx, c.Session, run)
+}
+
+// resume lifts the cordons beside the hosts' proofs, so that no host keeps the pods from all others.
+func (c *startup) resume() []phase.Stage {
+	arrived := &arrivals{Session: c.Session, proven: map[string]bool{}}
+	const limit = timing.RestartTimeout + time.Minute // the masters, which all others need, get RestartTimeout
+	nodes := phase.InParallel(slices.Concat(c.Cluster.ControlPlanes(), c.Cluster.Workers()), func(ih inventory.Host) phase.Phase {
+		p := proveNode(c.Session, ih)
+		if !isMaster(ih) {
+			p.GateTimeout = limit
+		}
+		return arrived.follow(p)
+	})
+	balancers := phase.InParallel(inventory.DedicatedBalancers(c.Cluster.Balancers()), func(ih inventory.Host) phase.Phase {
+		return gate.UnlessSick(c.Session, ih, phase.Phase{Name: "prove", Host: ih.Name, Gate: []phase.Check{gate.UnitActive(c.Session, ih, "haproxy")}})
+	})
+	await := phase.Phase{Name: "nodes", Gate: []phase.Check{arrived.enough()}, GateTimeout: timing.RestartTimeout}
+	return []phase.Stage{phase.Together(balancers, nodes, phase.Chain(await, c.drainer.UncordonAll(), c.recordStart()))}
+}
+
+// awaitPods does not wait for workloads that may need a host which has failed.
+func (c *startup) awaitPods() phase.Stage {
+	return phase.Chain(append([]phase.Phase{verifyPods(c.Session, inventory.Host{})}, when(len(c.SickHosts()) == 0, c.drainer.AwaitAll())...)...)
+}
+
+// recordStart ends the record of the shutdown, also for the masters that are away.
+func (c *startup) recordStart() phase.Phase {
+	return phase.Phase{
 		Name: "record", Explain: explain(phase.ChangeClean, gatekeeper.ShutdownFile, "is removed"),
 		Done: func(context.Context) (bool, error) { return !c.Admission().Has(gatekeeper.Shutdown), nil },
-		Do:   rejoin.Forget(c.Session, gatekeeper.ShutdownFile),
-	}
-	return []phase.Stage{
-		phase.InParallel(c.Cluster.ControlPlanes(), func(ih inventory.Host) phase.Phase { return proveNode(c.Session, ih) }),
-		phase.InParallel(c.Cluster.Workers(), func(ih inventory.Host) phase.Phase { return proveNode(c.Session, ih) }),
-		phase.Chain(c.drainer.UncordonAll(), forget, verifyPods(c.Session, inventory.Host{}), c.drainer.AwaitAll()),
+		Do: func(ctx context.Context) error {
+			return c.EachOrLeaveOut(ctx, c.Cluster.ControlPlanes(), func(ctx context.Context, _ inventory.Host, h host.Host) error {
+				written := hostio.WriteJSON(ctx, h, gatekeeper.StartedFile, 0o600, c.Admission().LastShutdown)
+				return errors.Join(written, system.RunAll(ctx, h, []string{"rm", "-f", gatekeeper.ShutdownFile})) // a full disk allows that
+			})
+		},
 	}
 }
 
@@ -92,7 +137,7 @@ func AwaitHosts(ctx context.Context, c *inventory.Cluster, baseDir string, dial 
 		}
 		if round > 0 {
 			if names != said {
-				tell("waiting for " + names + " to boot")
+				tell("waiting for " + names + " to boot; to start without a host, add --leave-out")
 			}
 			if said = names; !phase.Pause(ctx, time.Second) {
 				return

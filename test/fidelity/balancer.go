@@ -21,6 +21,12 @@ func Balancer() []Claim {
 			out, end := s.query(ctx, migrate.ConnectionsCommand(netip.MustParseAddr("192.0.2.1"))...)
 			return fmt.Sprintf("%q %s", out, end)
 		}, `"" done`},
+		{"ss lists this login with its peer in the fourth column", []string{"ss"}, func(ctx context.Context, s *Scene) string {
+			out, end := s.query(ctx, "ss", "--no-header", "--tcp", "--numeric", "state", "established", "sport", "=", ":22")
+			fields := append(strings.Fields(out), "", "", "", "")
+			_, err := netip.ParseAddrPort(fields[3])
+			return fmt.Sprint(strings.HasSuffix(fields[2], ":22"), " ", err, " ", end)
+		}, "true <nil> done"},
 		{"HAProxy says whether it could work from a file", []string{"haproxy"}, func(ctx context.Context, s *Scene) string {
 			s.put(ctx, scratch+"/bad.cfg", 0o644, "nonsense\n")
 			check := func(file string) []string { return []string{"haproxy", "-c", "-f", file} }

@@ -248,7 +248,9 @@ func (h *Host) query(argv []string) ([]byte, error) {
 	case argv[0] == "sh":
 		return h.shell(argv)
 	case line == "date +%s":
-		fmt.Fprintln(&b, time.Now().Unix())
+		fmt.Fprintln(&b, time.Now().Add(h.Clock).Unix())
+	case line == "ss --no-header --tcp --numeric state established sport = :22":
+		b.WriteString(h.logins())
 	case line == `dpkg-query -W -f ${Package} ${db:Status-Status}\n`:
 		for name, status := range h.Packages {
 			fmt.Fprintf(&b, "%s %s\n", name, status)

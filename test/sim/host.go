@@ -111,6 +111,8 @@ type Host struct {
 	DropsVRRP bool
 	// Connections is what ss lists.
 	Connections string
+	// LoginFrom is the address from which the operator's logins arrive; default: one outside the cluster.
+	LoginFrom string
 	// Minimal is a host that gets perl only with keepalived.
 	Minimal bool
 	// Kernel is the release of a kernel that gets br_netfilter only with its kernel-modules-extra, or "".

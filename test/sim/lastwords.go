@@ -46,6 +46,8 @@ func (h *Host) LastWords(args []string) ([]byte, error) {
 		say("installed=yes")
 		if h.podRuns(name) {
 			say("run=0.log\nalive=yes\nbegan=%s", now.Add(-time.Hour).Format(time.RFC3339Nano))
+		} else if h.waitsForImage(name) {
+			say("kubelet=%s h kubelet[9]: %s", seconds(crash), words)
 		} else if words != "" {
 			say("run=1.log\nbegan=%[1]s\nended=%[2]s\n| %[1]s stderr F %[3]s", crash.Format(time.RFC3339Nano), seconds(crash), words)
 		}
@@ -58,6 +60,8 @@ func (h *Host) wordsOf(component string) string {
 	switch f, set := h.Files[wordsDir+component]; {
 	case set:
 		return string(f.Content)
+	case h.lacksProgram(component):
+		return component + ".service: Failed at step EXEC spawning " + ProgramFile(component) + ": No such file or directory"
 	case component == "kube-apiserver" && h.refusesVersion():
 		return "Error: unknown flag: --no-such-flag"
 	case component == "kubelet" && h.refusesKubeletFlags():

@@ -239,7 +239,6 @@ func TestShutdownAndStart(t *testing.T) {
 		if st := o.Status(o.Current()); st.Quorum.State != quorum.Pass || st.Causes[0].Kind != "shut-down" {
 			t.Errorf("with power alone, etcd is %s, and the causes are %+v", st.Quorum.State, st.Causes)
 		}
-		o.refuses("start INVENTORY", o.Current(), "w-1")
 		time.AfterFunc(10*time.Minute, func() { o.World.PowerOn("w-1") })
 		reboot.AwaitHosts(t.Context(), o.Current(), "", o.World.Dial, reboot.ShutdownOptions{Timeout: time.Hour}, func(string) {})
 		o.wantCordoned("cp-1", "cp-2", "cp-3", "w-1")
