@@ -17,7 +17,12 @@ import (
 func shutDown(t *testing.T, all tenants, path string) {
 	t.Helper()
 	killedThenRun(t, killPoint{phase: "cordon"}, "shutdown", "--confirm", clusterName, "--backup-directory", t.TempDir(), path)
-	together(t, all.hosts, func(ctx context.Context, host string) error {
+	awaitPowerOff(t, all.hosts)
+}
+
+func awaitPowerOff(t *testing.T, hosts []string) {
+	t.Helper()
+	together(t, hosts, func(ctx context.Context, host string) error {
 		return lab.Await(ctx, host+" to power off", 3*time.Minute, func(ctx context.Context) error {
 			if state, err := theLab.State(ctx, host); state != lab.StateStopped {
 				return cmp.Or(err, errors.New(string(state)))

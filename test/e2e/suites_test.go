@@ -84,6 +84,7 @@ func suites() map[string][]part {
 			{"kube-proxy is deleted", kubeProxyDeleted},
 			{"every item", everyDeclaredItem}, // last: it leaves timers
 		},
+		"sick":   sickSuite(),
 		"causes": {fresh, {"causes", causes}},
 		"manual": {
 			{"a calm install", calmInstall},
