@@ -108,6 +108,22 @@ func TestNoAddonStandsBeforeTheRepairOfAHost(t *testing.T) {
 	}
 }
 
+func TestAnEmptyVariableOfAChartDelaysNoRepair(t *testing.T) {
+	t.Setenv("SHOP_GREETING", "good day")
+	inShopOf(t, scenario.InstalledState(t, clusters.Prod(), clusters.Prod()), func(s shop) {
+		c := s.cluster(nil)
+		c.Spec.Addons = []inventory.Addon{shopChart(s.t, nil)}
+		c.Spec.Addons[0].ValuesFromEnv = map[string]string{"greeting": "SHOP_GREETING"}
+		scenario.MustApply(s.t, s.World, c, s.dir)
+		s.t.Setenv("SHOP_GREETING", "")
+		kubelet := s.Host("w-1").Units["kubelet.service"]
+		kubelet.Active = false
+		if err := s.applyAsPlanned(c); !kubelet.Active || !strings.Contains(fmt.Sprint(err), "SHOP_GREETING") || s.history() != "1 deployed" {
+			s.t.Errorf("the kubelet runs: %t; the history is %s; %v", kubelet.Active, s.history(), err)
+		}
+	})
+}
+
 func TestAChangedInventoryStillNeedsAllItsFilesFirst(t *testing.T) {
 	t.Parallel()
 	inShopOf(t, scenario.InstalledState(t, clusters.Prod(), clusters.Prod()), func(s shop) {
