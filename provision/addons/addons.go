@@ -84,7 +84,7 @@ func (r *run) reportHeld(context.Context) error {
 	if r.outlook == nil || len(r.outlook.held) == 0 {
 		return nil
 	}
-	return phase.Final(fmt.Errorf("the hosts need no more repair, but these addons are left as they are: %s\n%w", strings.Join(r.outlook.held, ", "), r.outlook.whyHeld))
+	return phase.Final(fmt.Errorf("apply has left these addons as they are: %s\n%w", strings.Join(r.outlook.held, ", "), r.outlook.whyHeld))
 }
 
 func (r *run) install(a *addonsource.Source) phase.Phase {

@@ -18,7 +18,8 @@ import (
 	"github.com/ha-install/ha-install/test/scenario"
 )
 
-const loadJob = "{apiVersion: batch/v1, kind: Job, metadata: {name: load, annotations: {ha-install.io/await: 'false'}}, spec: {template: {spec: {hostname: first}}}}"
+const loadJob = `{apiVersion: batch/v1, kind: Job, metadata: {name: load, annotations: {ha-install.io/await: 'false'}},
+  spec: {template: {spec: {hostname: first}}}}`
 
 // applyAsPlanned is apply on a terminal, which runs only what a plan has shown.
 func (s shop) applyAsPlanned(c *inventory.Cluster) error {

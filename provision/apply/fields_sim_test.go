@@ -120,7 +120,9 @@ func loadFieldCase(t *testing.T, file string) (*inventory.Cluster, string) {
 	}
 	spec := specOf(t, fieldsDir+"/base.yaml")
 	maps.Copy(spec, specOf(t, file))
-	text, err := json.Marshal(map[string]any{"apiVersion": inventory.APIVersion, "kind": inventory.Kind, "metadata": map[string]string{"name": "east-1"}, "spec": spec})
+	text, err := json.Marshal(map[string]any{
+		"apiVersion": inventory.APIVersion, "kind": inventory.Kind, "metadata": map[string]string{"name": "east-1"}, "spec": spec,
+	})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -128,8 +130,9 @@ func loadFieldCase(t *testing.T, file string) (*inventory.Cluster, string) {
 	if err != nil {
 		t.Fatal(err)
 	}
+	cilium := cmp.Or(c.Spec.Network.CNI.Cilium.Version, inventory.DefaultCiliumVersion)
 	scenario.WriteBundleFor(t, dir+"/full.tar", c.Spec.Kubernetes.Version, map[string]string{"": "1"},
-		bundle.Item{Path: "addons/" + upstream.CiliumChartName, Kind: bundle.KindAddon, Version: cmp.Or(c.Spec.Network.CNI.Cilium.Version, inventory.DefaultCiliumVersion), Mode: 0o644},
+		bundle.Item{Path: "addons/" + upstream.CiliumChartName, Kind: bundle.KindAddon, Version: cilium, Mode: 0o644},
 		namedPackage("open-iscsi"), namedPackage("nfs-common"), namedPackage("nvme-cli"))
 	s := &session.Session{Cluster: c, BaseDir: dir}
 	if err := cmp.Or(inputs.ValidateRendered(s), inventory.Join(inputs.StrictIssues(s)...)); err != nil {
@@ -139,7 +142,9 @@ func loadFieldCase(t *testing.T, file string) (*inventory.Cluster, string) {
 }
 
 func namedPackage(name string) bundle.Item {
-	return bundle.Item{Path: "packages/" + name + ".deb", Kind: bundle.KindPackage, Mode: 0o644, NeededBy: []string{name}, Package: &bundle.Package{Name: name, Version: "1"}}
+	return bundle.Item{
+		Path: "packages/" + name + ".deb", Kind: bundle.KindPackage, Mode: 0o644, NeededBy: []string{name}, Package: &bundle.Package{Name: name, Version: "1"},
+	}
 }
 
 // installFieldCase lets kubeadm seem to have made an adopted cluster.

@@ -52,7 +52,7 @@ func (u unavailable) stages() (all []phase.Stage) {
 			continue
 		}
 		all = append(all, phase.One(phase.Phase{Name: part.name, Gate: []phase.Check{{Name: "the " + part.name, Run: func(context.Context) error {
-			return phase.Final(fmt.Errorf("the hosts need no more repair, but this machine cannot apply the %s\n%w", part.name, part.why))
+			return phase.Final(fmt.Errorf("apply has left the %s as they are, because this machine cannot supply them\n%w", part.name, part.why))
 		}}}}))
 	}
 	return all
