@@ -61,7 +61,7 @@ var layers = []string{
 	"inventory/hostlist",
 	"inventory/",
 	"inventory/strictyaml",
-	"inventory/usertext inventory/serverurl inventory/hostrange inventory/window",
+	"inventory/usertext inventory/redact inventory/serverurl inventory/hostrange inventory/window",
 }
 
 // depths returns each package's line in layers, by directory.
