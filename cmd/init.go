@@ -15,6 +15,7 @@ import (
 	"github.com/ha-install/ha-install/cmd/exitcode"
 	"github.com/ha-install/ha-install/inventory"
 	"github.com/ha-install/ha-install/inventory/hostlist"
+	"github.com/ha-install/ha-install/inventory/redact"
 	"github.com/ha-install/ha-install/inventory/usertext"
 )
 
@@ -24,7 +25,7 @@ pods, and "workers" has masters, balancers and workers.
 
 With --from, it writes the hosts that another tool lists: the output of "terraform output
 -json" (also in KubeOne's shape), an Ansible or Kubespray inventory (INI, YAML, or the output
-of "ansible-inventory --list"), or k0sctl.yaml. It copies no password and no private key.
+of "ansible-inventory --list"), kubeone.yaml, or k0sctl.yaml. It copies no password and no private key.
 Standard error says what it could not carry over, and what the inventory still needs.`
 
 func newInit() *cobra.Command {
@@ -63,7 +64,7 @@ func newInit() *cobra.Command {
 
 func createInventory(c *cobra.Command, file string, text []byte) error {
 	if file == "-" {
-		_, err := c.OutOrStdout().Write(text)
+		_, err := redact.Unwrap(c.OutOrStdout()).Write(text)
 		return err
 	}
 	f, err := os.OpenFile(file, os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o644)

@@ -84,10 +84,10 @@ func (a *ansible) host(m member, role inventory.Role) inventory.Host {
 	h, vars := m.ansibleHost, m.merged
 	listed := inventory.Host{
 		Name: h.name, Role: role, Address: a.addressOf(h, vars), SSH: a.loginOf(vars),
-		InternalAddress: a.address(vars.get("ip"), "the variable ip", isIP),
+		InternalAddress: a.internalAddress(h, vars),
 		Labels:          a.labels(vars.get("node_labels")), Taints: a.taints(vars.get("node_taints").elements()),
 	}
-	if access := vars.peek("access_ip"); access != nil && access.plain() == cmp.Or(listed.InternalAddress, listed.Address) {
+	if access := vars.peek("access_ip"); access != nil && resolved(access, h, vars).plain() == cmp.Or(listed.InternalAddress, listed.Address) {
 		access.used = true
 	}
 	if become := vars.peek("ansible_become"); become.isTrue() { // the default
@@ -100,10 +100,53 @@ func (a *ansible) host(m member, role inventory.Role) inventory.Host {
 	return listed
 }
 
+// internalAddress reads ip, to which Kubespray binds. Without it, the other hosts connect to access_ip.
+func (a *ansible) internalAddress(h *ansibleHost, vars *value) string {
+	ip := vars.get("ip")
+	own := resolved(ip, h, vars)
+	switch {
+	case defaultRoute.MatchString(own.plain()):
+		a.noteName(ip.place, "ip is a fact that Ansible gathers, so the cluster uses the address of SSH for", h.name, "write the plain value")
+	case own != ip && own.plain() == a.addressOf(h, vars) && !isIP(own.plain()): // as without ip, the name is resolved later
+	case !own.isEmpty():
+		return a.address(own, "the variable ip", isIP)
+	}
+	if access := withoutPrefix(resolved(vars.peek("access_ip"), h, vars)); isIP(access.plain()) {
+		vars.get("access_ip")
+		return access.text
+	}
+	return ""
+}
+
+var (
+	reference    = regexp.MustCompile(`^\{\{\s*(\w+)\s*\}\}$`)
+	defaultRoute = regexp.MustCompile(`^\{\{\s*ansible_(facts\W+)?default_ipv4\W+address['"\]\s]*\}\}$`)
+)
+
+// resolved follows a template that only names another variable of the host. It returns any other value as it is.
+func resolved(v *value, h *ansibleHost, vars *value) *value {
+	for range maxDepth { // variables may name each other
+		m := reference.FindStringSubmatch(v.plain())
+		switch {
+		case m == nil:
+			return v
+		case vars.peek(m[1]) != nil:
+			v = vars.get(m[1])
+		case m[1] == "ansible_host" && vars.peek("ansible_ssh_host") != nil:
+			v = vars.get("ansible_ssh_host")
+		case m[1] == "ansible_host" || m[1] == "inventory_hostname":
+			return &value{text: h.name, place: v.place}
+		default:
+			return v
+		}
+	}
+	return v
+}
+
 // Where a variable has two names, Ansible prefers the older one with "ssh".
 func (a *ansible) addressOf(h *ansibleHost, vars *value) string {
 	if v := vars.first("ansible_ssh_host", "ansible_host"); !v.isEmpty() {
-		return a.address(v, "ansible_host", isAddress)
+		return a.address(resolved(v, h, vars), "ansible_host", isAddress)
 	}
 	return a.address(&value{text: h.name, place: h.place}, "a host's name", isAddress)
 }

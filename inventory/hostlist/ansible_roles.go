@@ -125,7 +125,41 @@ func (a *ansible) role(m member, c cast) inventory.Role {
 
 // suggestsRole reports whether a role is a part of a group's name. gpu_workers may be Nodes, and celery_workers not.
 func suggestsRole(g *group) bool {
-	return isAmbiguous(g) || slices.ContainsFunc(words(g.name), func(word string) bool { return roleOf([]string{word}) != "" })
+	return isAmbiguous(g) || len(rolesIn(g.name)) > 0
+}
+
+// rolesIn returns the roles that parts of a name stand for, as in first_master, control_plane_init and masters2.
+func rolesIn(name string) (roles []inventory.Role) {
+	all := words(name)
+	for i := range all {
+		all[i] = strings.TrimRight(all[i], "0123456789")
+	}
+	for i := range all {
+		for _, part := range [][]string{all[i : i+1], all[i:min(i+2, len(all))]} {
+			if role := roleOf(part); role != "" {
+				roles = append(roles, role)
+			}
+		}
+	}
+	return roles
+}
+
+// noteOtherRole warns of a worker whose only claim to that role is a group of nodes, which often has every machine.
+func (a *ansible) noteOtherRole(m member) {
+	for _, g := range m.all {
+		meaning := ""
+		switch roles := rolesIn(g.name); {
+		case slices.Contains(roles, inventory.RoleControlPlane):
+			meaning = "masters"
+		case slices.Contains(roles, inventory.RoleLoadBalancer):
+			meaning = "balancers"
+		case stem(words(g.name)) == "etcd":
+			meaning = "hosts that only run etcd"
+		default:
+			continue
+		}
+		a.noteName(m.place, "taken as workers, although the group "+shown(g.name)+" may mean "+meaning, m.name, hintRole)
+	}
 }
 
 // roleByGroups returns the strongest role that a host's groups name.
@@ -142,6 +176,8 @@ func (a *ansible) roleByGroups(m member, c cast) inventory.Role {
 			a.noteName(m.place, "taken as workers and not as balancers, because a host has one role", m.name, hintRole)
 		} else if g := m.groupNamed(func(g *group) bool { return isAmbiguous(g) && (!c.mixed[g] || !c.masters) }); g != nil {
 			a.noteName(m.place, "taken as workers, although the group "+shown(g.name)+" may mean masters", m.name, hintRole)
+		} else if !m.in(isWorkers) && !m.in(isKubeNode) {
+			a.noteOtherRole(m)
 		}
 		return inventory.RoleWorker
 	case m.in(isBalancers):

@@ -1,5 +1,5 @@
-// Package hostlist reads the hosts that other tools list: Terraform's outputs, Ansible's inventories
-// and k0sctl.yaml. It copies only fields that it knows, and no message quotes a value, so secrets stay
+// Package hostlist reads the hosts that other tools list: Terraform's outputs, Ansible's inventories,
+// kubeone.yaml and k0sctl.yaml. It copies only fields that it knows, and no message quotes a value, so secrets stay
 // where they are.
 package hostlist
 
@@ -28,6 +28,7 @@ const (
 	Terraform Format = "the output of Terraform"
 	Ansible   Format = "an Ansible inventory"
 	K0sctl    Format = "a configuration of k0sctl"
+	KubeOne   Format = "a configuration of KubeOne"
 )
 
 // List is what a file says about a cluster.
@@ -119,7 +120,8 @@ var noHostsHints = map[Format]string{
 	Terraform: "add outputs such as control_plane_ips and worker_ips, and run terraform apply",
 	Ansible:   "put the hosts in groups such as kube_control_plane and kube_node, or set their variable ha_install_role",
 	K0sctl:    "list them in spec.hosts",
-	"":        "want the output of terraform output -json, an Ansible inventory, or k0sctl.yaml",
+	KubeOne:   "list them in controlPlane.hosts; if Terraform creates them, use the output of terraform output -json",
+	"":        "want the output of terraform output -json, an Ansible inventory, kubeone.yaml, or k0sctl.yaml",
 }
 
 // Recognize returns the format of a file, or "" if it has none of them.
@@ -253,6 +255,8 @@ func (r *reader) recognizeDocument(root *value, others ...*value) (Format, func(
 	switch {
 	case isK0sctl(root):
 		return K0sctl, func() { r.k0sctl(root, others) }
+	case root.peek("kind").plain() == "KubeOneCluster":
+		return KubeOne, func() { r.kubeOneCluster(root) }
 	case root.peek("apiVersion") != nil || root.peek("spec") != nil:
 		r.fail(root.place, "the file is not a list of hosts that ha-install can import", noHostsHints[""])
 	case root.peek("terraform_version") != nil: // a state file has the same outputs

@@ -120,7 +120,7 @@ func TestMistakes(t *testing.T) {
 	const k0s = "apiVersion: k0sctl.k0sproject.io/v1beta1\nspec:\n  hosts:\n"
 	for _, r := range []struct{ name, text, want string }{
 		{"an empty file", "", "f:1:1: found no host"},
-		{"a sentence", "hello\n", "want the output of terraform output -json, an Ansible inventory, or k0sctl.yaml"},
+		{"a sentence", "hello\n", "want the output of terraform output -json, an Ansible inventory, kubeone.yaml, or k0sctl.yaml"},
 		{"our own inventory", string(inventory.Example()), "not a list of hosts that ha-install can import"},
 		{"all mistakes at once", "[masters]\na b\n[x:y]\n[nodes:children]\nnone\n", "f:2:1: a word after|f:3:1: a section of an unknown|f:5:1: the group none has no section"},
 		{"an open quote", "[masters]\na ansible_password='" + secret + "\n", "f:2:1: a quotation is not closed"},

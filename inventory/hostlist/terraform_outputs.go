@@ -137,10 +137,25 @@ func tidy(v *value, c column) {
 	}
 }
 
+// fullest drops an output that has fewer hosts than another of its kind, such as control_plane_ip beside
+// control_plane_ips. A single value yields to any list. Other lists that differ are a mistake, which pool reports.
+func (p *pool) fullest() []output {
+	count := func(o output) int {
+		_, items := rows(o.value)
+		return len(items)
+	}
+	return slices.DeleteFunc(slices.Clone(p.outputs), func(o output) bool {
+		return slices.ContainsFunc(p.outputs, func(other output) bool {
+			alike := other.column == o.column && all(other.value, isIPItem) == all(o.value, isIPItem)
+			return count(other) > count(o) && (alike || o.is(scalar) && other.column != hostNames)
+		})
+	})
+}
+
 // columns chooses an output for each column. The others stay unused, so that a note names them.
 func (p *pool) columns() (chosen [3]*value) {
 	var candidates []output
-	for _, o := range p.outputs {
+	for _, o := range p.fullest() {
 		if o.column == addresses && !o.isEmpty() {
 			candidates = append(candidates, o)
 		} else if o.column != addresses && chosen[o.column].isEmpty() {
