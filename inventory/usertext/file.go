@@ -15,7 +15,10 @@ func ReadFile(name string, decode func([]byte) ([]byte, error)) ([]byte, error) 
 	if err = cmp.Or(err, RefuseSOPS(name, data)); err != nil {
 		return nil, err
 	}
-	if data, err = decode(data); err != nil {
+	if data, err = decode(data); err == nil {
+		err = ciphertextIn(data)
+	}
+	if err != nil {
 		return nil, fmt.Errorf("%s: %w", name, err)
 	}
 	return data, nil

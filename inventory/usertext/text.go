@@ -56,6 +56,11 @@ var otherFormats = []struct{ start, name, hint string }{
 	{`{\rtf`, "rich text (RTF)", "save it as plain text"},
 	{"PK\x03\x04", "a ZIP archive or an office document", "unpack it, or save it as plain text"},
 	{"\x1f\x8b\x08", "compressed with gzip", "unpack it"},
+	{"\x00GITCRYPT", "encrypted with git-crypt", "run git-crypt unlock"},
+	{"age-encryption.org/v1\n", "encrypted with age", "decrypt it with age --decrypt"},
+	{"-----BEGIN AGE ENCRYPTED FILE-----", "encrypted with age", "decrypt it with age --decrypt"},
+	{"-----BEGIN PGP MESSAGE-----", "encrypted with GnuPG", "decrypt it with gpg --decrypt"},
+	{"version https://git-lfs.github.com/spec/", "a pointer of Git LFS", "run git lfs pull"},
 	{"<!DOCTYPE html", "a web page", "download the raw file"},
 	{"<!doctype html", "a web page", "download the raw file"},
 }

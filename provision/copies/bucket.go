@@ -20,6 +20,7 @@ import (
 	"github.com/minio/minio-go/v7/pkg/credentials"
 
 	"github.com/ha-install/ha-install/inventory"
+	"github.com/ha-install/ha-install/inventory/redact"
 	"github.com/ha-install/ha-install/inventory/usertext"
 	"github.com/ha-install/ha-install/provision/backup"
 	"github.com/ha-install/ha-install/provision/sshconn"
@@ -134,6 +135,7 @@ func findCredentials(file string) (keys *credentials.Credentials, v credentials.
 	if err == nil {
 		v, err = keys.GetWithContext(nil)
 	}
+	redact.Add(v.SecretAccessKey, v.SessionToken)
 	if err == nil && (v.AccessKeyID == "" || v.SecretAccessKey == "") {
 		err = errors.New("they are not complete")
 	}
