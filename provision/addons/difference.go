@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"reflect"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/aymanbagabas/go-udiff"
@@ -150,8 +149,7 @@ func fieldsOf(live, wanted *unstructured.Unstructured) *unstructured.Unstructure
 func (in *installation) markSecret(values map[string]any) map[string]any {
 	var secrets []any
 	for path := range in.addon.ValuesFromEnv {
-		value, _, _ := unstructured.NestedFieldNoCopy(values, strings.Split(path, ".")...)
-		secrets = append(secrets, value)
+		secrets = append(secrets, helm.ValueAt(values, path))
 	}
 	for _, o := range in.last.Objects {
 		if isSecret(o) {

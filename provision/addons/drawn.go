@@ -149,7 +149,7 @@ func bundleHolders(value any) (holders []map[string]any) {
 }
 
 // replaceTexts edits every string of a JSON value, and returns the value.
-func replaceTexts(value any, with *strings.Replacer) any {
+func replaceTexts(value any, with interface{ Replace(string) string }) any {
 	switch v := value.(type) {
 	case string:
 		return with.Replace(v)

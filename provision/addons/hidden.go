@@ -1,20 +1,20 @@
 package addons
 
 import (
-	"fmt"
 	"maps"
 	"regexp"
 	"slices"
-	"strings"
+	"strconv"
 
 	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
 	"sigs.k8s.io/yaml"
 
+	"github.com/ha-install/ha-install/inventory/redact"
 	"github.com/ha-install/ha-install/provision/internal/helm"
 )
 
 const (
-	hidden        = "(hidden)"
+	hidden        = redact.Mark
 	hiddenChanged = "(hidden, and changed)"
 )
 
@@ -44,29 +44,16 @@ var (
 	urlLogin   = regexp.MustCompile(`://[^/@\s]+@`)
 )
 
-// shortestHidden keeps "true" and the like readable.
-const shortestHidden = 5
-
 // hider replaces secrets wherever a chart has put them. These are the values of its Secrets, and
 // the user's values whose names sound secret.
-func hider(last, next helm.Content, again []*unstructured.Unstructured) *strings.Replacer {
+func hider(last, next helm.Content, again []*unstructured.Unstructured) redact.Filter {
 	secrets := slices.Concat(secretTexts(last.Values, false), secretTexts(next.Values, false))
 	for _, o := range slices.Concat(last.Objects, next.Objects, again) {
 		if isSecret(o) {
 			secrets = slices.AppendSeq(secrets, maps.Values(secretValues(o)))
 		}
 	}
-	for _, whole := range secrets { // a template may indent the lines
-		secrets = append(secrets, strings.Split(whole, "\n")...)
-	}
-	slices.SortFunc(secrets, func(a, b string) int { return len(b) - len(a) }) // the first match wins
-	var pairs []string
-	for _, secret := range secrets {
-		if len(strings.TrimSpace(secret)) >= shortestHidden {
-			pairs = append(pairs, strings.TrimSpace(secret), hidden, encode(secret), hidden)
-		}
-	}
-	return strings.NewReplacer(pairs...)
+	return redact.Of(secrets...)
 }
 
 func secretTexts(value any, secret bool) (all []string) {
@@ -86,13 +73,13 @@ func secretTexts(value any, secret bool) (all []string) {
 		}
 	case float64:
 		if secret {
-			return []string{fmt.Sprint(v), fmt.Sprintf("%.0f", v)}
+			return []string{strconv.FormatFloat(v, 'f', -1, 64)}
 		}
 	}
 	return all
 }
 
-func shown(o *unstructured.Unstructured, hide *strings.Replacer) string {
+func shown(o *unstructured.Unstructured, hide redact.Filter) string {
 	if o.Object == nil {
 		return ""
 	}

@@ -18,11 +18,11 @@ import (
 	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
 
 	"github.com/ha-install/ha-install/inventory"
+	"github.com/ha-install/ha-install/inventory/redact"
 	"github.com/ha-install/ha-install/inventory/usertext"
 	"github.com/ha-install/ha-install/provision/bundle"
 	"github.com/ha-install/ha-install/provision/download"
 	"github.com/ha-install/ha-install/provision/internal/helm"
-	"github.com/ha-install/ha-install/provision/kube"
 	"github.com/ha-install/ha-install/provision/phase"
 )
 
@@ -175,18 +175,28 @@ func (l Loader) read(a inventory.Addon, at place) (s *Source, err error) {
 // readSettings gathers the values, and returns what the digest has of the inventory. An addon without the
 // later fields keeps the digest of earlier releases.
 func (s *Source) readSettings() ([]byte, error) {
-	secret, err := valuesFromEnvironment(s.Addon)
+	texts, err := valuesFromEnvironment(s.Addon)
 	if err != nil {
 		return nil, err
 	}
-	s.values, s.Encrypted = [][]byte{s.valuesFile.text}, s.valuesFile.encrypted
-	for _, layer := range []map[string]any{s.Values, secret} {
-		text, err := json.Marshal(layer)
-		if err != nil {
-			return nil, err
-		}
-		s.values = append(s.values, text)
+	if path, fault := inlineCiphertext(s.Values); fault != nil {
+		return nil, fmt.Errorf("%s: %s; %s", path, fault.Message, hintInline)
 	}
+	inline, err := json.Marshal(s.Values)
+	if err != nil {
+		return nil, err
+	}
+	redact.AddFields(s.Values)
+	s.values, s.Encrypted = [][]byte{s.valuesFile.text, inline}, s.valuesFile.encrypted
+	secret, err := helm.Set(s.values, texts)
+	if err != nil {
+		return nil, fmt.Errorf("valuesFromEnv: %w", err)
+	}
+	last, err := json.Marshal(secret)
+	if err != nil {
+		return nil, err
+	}
+	s.values = append(s.values, last)
 	settings := []any{s.Namespace, s.Privileged, s.Values, s.valuesFile.summed}
 	if secret != nil || s.SkipDefinitions {
 		settings = append(settings, secret, s.SkipDefinitions)
@@ -249,7 +259,10 @@ func (s *Source) files() (names []string, size int64, err error) {
 			return err
 		case inside && d.IsDir() && strings.HasPrefix(d.Name(), "."):
 			return fs.SkipDir
-		case d.IsDir(), inside && s.Chart == "" && !slices.Contains([]string{".yaml", ".yml", ".json"}, strings.ToLower(filepath.Ext(name))):
+		case d.IsDir(), inside && s.Chart == "" && d.Name() == sopsRules:
+			return nil
+		case inside && s.Chart == "" && !isManifestName(name):
+			s.noteEncryptedCopy(name)
 			return nil
 		}
 		info, err := os.Stat(name) // it may be a link
@@ -261,6 +274,10 @@ func (s *Source) files() (names []string, size int64, err error) {
 	return names, size, err
 }
 
+func isManifestName(name string) bool {
+	return slices.Contains([]string{".yaml", ".yml", ".json"}, strings.ToLower(filepath.Ext(name)))
+}
+
 func (s *Source) decode(name string, data []byte) error {
 	if s.Chart != "" {
 		return nil
@@ -268,13 +285,14 @@ func (s *Source) decode(name string, data []byte) error {
 	if strings.HasPrefix(filepath.Base(name), "kustomization.") {
 		return fmt.Errorf("%s: kustomize is not run; give the output of kubectl kustomize", name)
 	}
-	objects, doubts, err := kube.DecodeFile(data)
+	objects, doubts, err := decodeManifest(data)
 	if err == nil && len(s.objects)+len(objects) > usertext.MaxObjects {
 		name, err = s.Location(), usertext.ErrTooManyObjects
 	}
 	if err != nil {
 		return fmt.Errorf("%s: %w", name, err)
 	}
+	registerSecrets(objects)
 	s.objects, s.doubts = append(s.objects, objects...), append(s.doubts, warningsIn(name, doubts)...)
 	return nil
 }

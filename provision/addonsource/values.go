@@ -12,6 +12,7 @@ import (
 	"go.yaml.in/yaml/v4"
 
 	"github.com/ha-install/ha-install/inventory"
+	"github.com/ha-install/ha-install/inventory/redact"
 	"github.com/ha-install/ha-install/inventory/strictyaml"
 	"github.com/ha-install/ha-install/inventory/usertext"
 	"github.com/ha-install/ha-install/provision/internal/helm"
@@ -57,9 +58,21 @@ func decodeValues(data []byte) (f valuesFile, err error) {
 	if f.documents, syntax = usertext.YAML(f.text); errors.Is(syntax, usertext.ErrTooLarge) {
 		return f, syntax
 	}
+	if fault := f.documents.Ciphertext(); fault != nil {
+		return f, fault
+	}
+	for _, n := range f.documents {
+		var values any
+		if n.Decode(&values) == nil { // if not, Helm says why
+			redact.AddFields(values)
+		}
+	}
 	// Helm decides what is valid. Our parser adds the cause and the line.
 	if err = helm.CheckValues(f.text); err == nil {
 		return f, nil
+	}
+	if fault := templateIn(f.text, helm.CheckValues); fault != nil {
+		return f, fault
 	}
 	if i := slices.IndexFunc(f.documents, func(n *yaml.Node) bool { return n.Kind != yaml.MappingNode }); i >= 0 {
 		return f, &usertext.Fault{Line: f.documents[i].Line, Message: "the values are not a mapping", Hint: `want lines such as "name: value"`}
@@ -128,6 +141,9 @@ func inlinePath(value any, path []string) (spelled string, steps int) {
 // Validate finds what is wrong or doubtful in the addon at a field of the inventory, without a download. Each
 // issue has the line of its value. The error is about a file that cannot be read at all.
 func (l Loader) Validate(c *inventory.Cluster, field string, a inventory.Addon) (issues []inventory.Issue, err error) {
+	if path, fault := inlineCiphertext(a.Values); fault != nil {
+		return []inventory.Issue{c.Issue(field+"."+path, fault.Message, hintInline)}, nil
+	}
 	s := &Source{Addon: a}
 	if a.IsURL() {
 		s.valuesFile, err = l.readValues(a)
