@@ -14,6 +14,7 @@ import (
 	"github.com/ha-install/ha-install/cmd/exitcode"
 	"github.com/ha-install/ha-install/cmd/format"
 	"github.com/ha-install/ha-install/inventory"
+	"github.com/ha-install/ha-install/inventory/redact"
 	"github.com/ha-install/ha-install/provision/adopt"
 	"github.com/ha-install/ha-install/provision/session"
 	"github.com/ha-install/ha-install/provision/sshconn"
@@ -115,11 +116,11 @@ func (f *adoptFlags) describe(c *cobra.Command) error {
 	_, _, invalid := cli.CheckInventory("inventory", d.Inventory)
 	for _, obstacle := range append(d.Obstacles, invalid) {
 		if obstacle != nil {
-			out.Obstacles = append(out.Obstacles, obstacle.Error())
+			out.Obstacles = append(out.Obstacles, redact.Text(obstacle.Error()))
 		}
 	}
 	if f.task.Output == "json" {
-		return format.WriteJSON(c.OutOrStdout(), out)
+		return format.WriteJSON(redact.Unwrap(c.OutOrStdout()), out)
 	}
 	for _, note := range out.Notes {
 		fmt.Fprintln(c.ErrOrStderr(), "note:", note)
@@ -128,7 +129,7 @@ func (f *adoptFlags) describe(c *cobra.Command) error {
 		fmt.Fprintln(c.ErrOrStderr(), "before you can adopt it:", format.Indent(obstacle))
 	}
 	fmt.Fprintln(c.ErrOrStderr(), "nothing was changed; next: ha-install status INVENTORY")
-	_, err = c.OutOrStdout().Write(d.Inventory)
+	_, err = redact.Unwrap(c.OutOrStdout()).Write(d.Inventory)
 	return err
 }
 

@@ -12,6 +12,7 @@ import (
 	"github.com/ha-install/ha-install/cmd/exitcode"
 	"github.com/ha-install/ha-install/cmd/format"
 	"github.com/ha-install/ha-install/inventory"
+	"github.com/ha-install/ha-install/inventory/redact"
 	"github.com/ha-install/ha-install/provision/history"
 	"github.com/ha-install/ha-install/provision/session"
 	"github.com/ha-install/ha-install/provision/sshconn"
@@ -64,13 +65,14 @@ func newApplied() *cobra.Command {
 		if err != nil {
 			return err
 		}
+		out := redact.Unwrap(c.OutOrStdout()) // the stored inventory has no secrets, and must stay usable
 		if output == "json" {
-			return format.WriteJSON(c.OutOrStdout(), last)
+			return format.WriteJSON(out, last)
 		}
 		if len(last.Withheld) > 0 {
 			fmt.Fprintf(c.ErrOrStderr(), "note: fill in these values, then delete the key withheld: %s\n", strings.Join(last.Withheld, ", "))
 		}
-		_, err = fmt.Fprintf(c.OutOrStdout(), "# Applied at %s by %q with %q.\n%s", last.At.UTC().Format(time.DateTime+"Z"), last.By, last.Command, last.Inventory)
+		_, err = fmt.Fprintf(out, "# Applied at %s by %q with %q.\n%s", last.At.UTC().Format(time.DateTime+"Z"), last.By, last.Command, last.Inventory)
 		return err
 	}
 	return c

@@ -227,7 +227,7 @@ func (f *drillFlags) save(r drill.Report) error {
 	var page bytes.Buffer
 	err := tables.DrillPage(&page, r, Version)
 	if err == nil {
-		err = cli.WriteFile(f.report, page.Bytes())
+		err = cli.WriteReport(f.report, page.Bytes())
 	}
 	if err != nil {
 		return fmt.Errorf("the drill ended, but --report was not written: %w", err)

@@ -13,6 +13,7 @@ import (
 	clientcmdapi "k8s.io/client-go/tools/clientcmd/api"
 
 	"github.com/ha-install/ha-install/cmd/cli"
+	"github.com/ha-install/ha-install/inventory/redact"
 	"github.com/ha-install/ha-install/inventory/usertext"
 	"github.com/ha-install/ha-install/provision/layout"
 )
@@ -102,7 +103,7 @@ func writeKubeconfig(c *cobra.Command, file string, config *clientcmdapi.Config,
 	case err != nil:
 		return err
 	case file == "-":
-		_, err = c.OutOrStdout().Write(data)
+		_, err = redact.Unwrap(c.OutOrStdout()).Write(data)
 		return err
 	case overwrite:
 		return cli.WriteFile(file, data)

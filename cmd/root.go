@@ -7,6 +7,8 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"os"
+	"slices"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -19,14 +21,23 @@ import (
 	"github.com/ha-install/ha-install/cmd/format"
 	"github.com/ha-install/ha-install/cmd/progress"
 	"github.com/ha-install/ha-install/inventory"
+	"github.com/ha-install/ha-install/inventory/redact"
 	"github.com/ha-install/ha-install/provision/host"
 	"github.com/ha-install/ha-install/provision/phase"
+	"github.com/ha-install/ha-install/provision/sshconn"
 )
 
 // Execute runs one command line and returns the exit code.
 func Execute(ctx context.Context, args []string, in io.Reader, out, errOut io.Writer) int {
+	return execute(ctx, newRoot(), args, in, out, errOut)
+}
+
+// execute runs a verb of root behind the filter for secrets.
+func execute(ctx context.Context, root *cobra.Command, args []string, in io.Reader, rawOut, rawErrOut io.Writer) int {
 	silenceLibraries()
-	root := newRoot()
+	registerEnvironment(args)
+	out, errOut := redact.NewWriter(rawOut), redact.NewWriter(rawErrOut)
+	defer func() { _, _ = out.Flush(), errOut.Flush() }() // there is nowhere to report it
 	root.SetArgs(args)
 	root.SetIn(in)
 	root.SetOut(out)
@@ -56,6 +67,12 @@ func Execute(ctx context.Context, args []string, in io.Reader, out, errOut io.Wr
 		}
 	}
 	return exitcode.Of(err)
+}
+
+// registerEnvironment finds the secrets that a verb may meet in a log without having used them.
+func registerEnvironment(args []string) {
+	redact.AddURLs(slices.Concat(args, os.Environ())...) // of proxies and mirrors
+	redact.Add(os.Getenv(sshconn.EnvSudoPassword), os.Getenv("AWS_SECRET_ACCESS_KEY"), os.Getenv("AWS_SESSION_TOKEN"))
 }
 
 // resumeCommand returns the command line that resumes a stopped run. It drops --plan FILE,

@@ -18,3 +18,15 @@ func TestValidateWarnsOfTheFilesOfCopies(t *testing.T) {
 		}
 	}
 }
+
+func TestValidateWarnsOfTemporaryKeysBesideASchedule(t *testing.T) {
+	t.Setenv("AWS_PROFILE", "")
+	keys := t.TempDir() + "/keys"
+	putFile(t, keys, "[default]\naws_access_key_id = id\naws_secret_access_key = key\naws_session_token = tok\n")
+	for schedule, warns := range map[string]bool{"": false, "schedule: 1h, ": true} {
+		file, _ := withSpecLine(t, "backup: {"+schedule+`copies: [{to: "s3://bucket/p", credentialsFile: "`+keys+`"}]}`)
+		if code, _, errOut := run(t, "", "validate", file); code != 0 || strings.Contains(errOut, "session token") != warns {
+			t.Errorf("%q: exit code %d: %s", schedule, code, errOut)
+		}
+	}
+}

@@ -121,5 +121,5 @@ func savePage(file string, r audit.Report, version string) error {
 	if err != nil {
 		return err
 	}
-	return cli.WriteFile(file, text.Bytes())
+	return cli.WriteReport(file, text.Bytes())
 }

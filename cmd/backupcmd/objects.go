@@ -18,6 +18,7 @@ import (
 	"github.com/ha-install/ha-install/cmd/exitcode"
 	"github.com/ha-install/ha-install/cmd/format"
 	"github.com/ha-install/ha-install/inventory"
+	"github.com/ha-install/ha-install/inventory/redact"
 	"github.com/ha-install/ha-install/provision/backup"
 	"github.com/ha-install/ha-install/provision/boot"
 	"github.com/ha-install/ha-install/provision/objects"
@@ -152,7 +153,7 @@ func newBackupObjects() *cobra.Command {
 		for _, note := range set.Notes {
 			fmt.Fprintln(c.ErrOrStderr(), note)
 		}
-		return writeObjects(c.OutOrStdout(), set, output, file)
+		return writeObjects(redact.Unwrap(c.OutOrStdout()), set, output, file)
 	}
 	return c
 }

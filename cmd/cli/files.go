@@ -5,10 +5,15 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+
+	"github.com/ha-install/ha-install/inventory/redact"
 )
 
 // WriteFile replaces a local file atomically, mode 0600.
 func WriteFile(file string, data []byte) error { return writeAtomically(file, data, os.Rename) }
+
+// WriteReport is WriteFile for a page that people pass on. It hides secrets.
+func WriteReport(file string, page []byte) error { return WriteFile(file, redact.Bytes(page)) }
 
 // WriteNewFile creates a local file atomically, mode 0600. It fails if the file exists.
 func WriteNewFile(file string, data []byte) error { return writeAtomically(file, data, os.Link) }

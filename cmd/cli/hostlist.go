@@ -11,7 +11,10 @@ import (
 	"github.com/ha-install/ha-install/cmd/exitcode"
 	"github.com/ha-install/ha-install/inventory"
 	"github.com/ha-install/ha-install/inventory/hostlist"
+	"github.com/ha-install/ha-install/inventory/redact"
 	"github.com/ha-install/ha-install/inventory/usertext"
+	"github.com/ha-install/ha-install/provision/inputs"
+	"github.com/ha-install/ha-install/provision/session"
 )
 
 // ReadHostList reads another tool's file, or standard input for "-", for an inventory in the directory base.
@@ -36,7 +39,11 @@ func ReadHostList(c *cobra.Command, file, base string) (hostlist.Source, error) 
 func parseInventory(file string, data []byte) (*inventory.Cluster, []inventory.Issue, error) {
 	cluster, warnings, err := hostlist.ParseInventory(file, data)
 	if err == nil {
+		registerSecrets(file, cluster)
 		return cluster, warnings, nil
+	}
+	if wrong, is := errors.AsType[*inventory.Errors](err); is && wrong.Read != nil {
+		registerSecrets(file, wrong.Read)
 	}
 	if format := hostlist.Recognize(data); format != "" {
 		return nil, nil, inventory.Join(inventory.Issue{
@@ -45,6 +52,12 @@ func parseInventory(file string, data []byte) (*inventory.Cluster, []inventory.I
 		})
 	}
 	return nil, warnings, err
+}
+
+func registerSecrets(file string, cluster *inventory.Cluster) {
+	path, _ := filepath.Abs(file) // without a working directory, the verb fails later
+	redact.Exempt(file, path)
+	inputs.RegisterSecrets(&session.Session{Cluster: cluster, BaseDir: filepath.Dir(path)})
 }
 
 // nameBeside suggests a name for the inventory. Ansible's own is often called inventory.yaml.

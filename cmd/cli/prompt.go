@@ -13,6 +13,7 @@ import (
 	"golang.org/x/term"
 
 	"github.com/ha-install/ha-install/cmd/exitcode"
+	"github.com/ha-install/ha-install/inventory/redact"
 	"github.com/ha-install/ha-install/inventory/usertext"
 	"github.com/ha-install/ha-install/provision/sshconn"
 )
@@ -61,6 +62,9 @@ func OnTerminal(c *cobra.Command) bool {
 
 // IsTerminal reports whether stream is a file that is a terminal.
 func IsTerminal(stream any) bool {
+	if out, writes := stream.(io.Writer); writes {
+		stream = redact.Unwrap(out)
+	}
 	f, ok := stream.(*os.File)
 	return ok && term.IsTerminal(int(f.Fd()))
 }

@@ -15,6 +15,7 @@ import (
 	"github.com/ha-install/ha-install/cmd/exitcode"
 	"github.com/ha-install/ha-install/cmd/format"
 	"github.com/ha-install/ha-install/inventory"
+	"github.com/ha-install/ha-install/inventory/redact"
 	"github.com/ha-install/ha-install/provision/phase"
 	"github.com/ha-install/ha-install/provision/units"
 )
@@ -93,6 +94,7 @@ func (r *Reporter) RestartClock() {
 
 // Event is called by the runner, one call at a time.
 func (r *Reporter) Event(e phase.Event) {
+	e.Message = redact.Text(e.Message) // the live view writes past the output's filter, and cuts long lines
 	if e.Phase != "" {
 		r.phases = summarize(r.phases, e)
 	}
@@ -139,7 +141,7 @@ func (r *Reporter) save() error {
 	var page bytes.Buffer
 	err := timeline(&page, r.record)
 	if err == nil {
-		err = cli.WriteFile(r.file, page.Bytes())
+		err = cli.WriteReport(r.file, page.Bytes())
 	}
 	if err != nil {
 		return fmt.Errorf("the run ended, but --report was not written: %w", err)
@@ -149,7 +151,7 @@ func (r *Reporter) save() error {
 
 // terminal returns the terminal for the live view, or nil if the view is not to be used.
 func (f *RunFlags) terminal(out io.Writer) (*os.File, error) {
-	file, _ := out.(*os.File)
+	file, _ := redact.Unwrap(out).(*os.File)
 	able := file != nil && term.IsTerminal(int(file.Fd())) && os.Getenv("TERM") != "" && os.Getenv("TERM") != "dumb"
 	switch {
 	case f.progress == progressLive && f.Output == "json":

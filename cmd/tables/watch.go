@@ -9,6 +9,7 @@ import (
 
 	"golang.org/x/term"
 
+	"github.com/ha-install/ha-install/inventory/redact"
 	"github.com/ha-install/ha-install/provision/quorum"
 	"github.com/ha-install/ha-install/provision/status"
 )
@@ -30,7 +31,7 @@ type StatusView struct {
 // NewStatusView returns a view that redraws in place when it watches on a terminal.
 func NewStatusView(out io.Writer, json, watch bool) *StatusView {
 	v := &StatusView{out: out, json: json, watch: watch}
-	if f, ok := out.(*os.File); ok && !json && term.IsTerminal(int(f.Fd())) {
+	if f, ok := redact.Unwrap(out).(*os.File); ok && !json && term.IsTerminal(int(f.Fd())) {
 		v.inPlace, v.brief = watch, true
 		v.size = func() (int, int) {
 			width, height, err := term.GetSize(int(f.Fd()))
@@ -114,7 +115,7 @@ const (
 // frame redraws the screen. It drops lines from the middle, so that the verdict at
 // the top and the changes at the bottom stay visible.
 func (v *StatusView) frame(text string, st status.Status) error {
-	lines := strings.Split(strings.TrimRight(text, "\n"), "\n")
+	lines := strings.Split(strings.TrimRight(redact.Text(text), "\n"), "\n")
 	tail := []string{fmt.Sprintf("%s  round %d  Ctrl-C to quit", st.At.Local().Format(time.DateTime), v.rounds)}
 	if len(v.recent) > 0 {
 		tail = append(append([]string{"changes:"}, v.recent...), tail...)

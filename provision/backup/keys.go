@@ -10,12 +10,14 @@ import (
 	"io"
 	"io/fs"
 	"maps"
+	"regexp"
 	"slices"
 	"strings"
 	"time"
 
 	"filippo.io/age"
 
+	"github.com/ha-install/ha-install/inventory/redact"
 	"github.com/ha-install/ha-install/inventory/usertext"
 	"github.com/ha-install/ha-install/provision/pki"
 	"github.com/ha-install/ha-install/templates"
@@ -117,8 +119,11 @@ func readPassphrase(file string) ([]string, error) {
 		err = fmt.Errorf("%s: %w", file, err)
 	}
 	phrases := slices.Compact([]string{line, raw, strings.TrimSpace(line)})
+	redact.Add(phrases...)
 	return slices.DeleteFunc(phrases, func(p string) bool { return p == "" }), err
 }
+
+var secretKey = regexp.MustCompile(`(?i)AGE-SECRET-KEY-\S+`)
 
 // LoadIdentities loads the identities that decrypt key archives, from an age identity
 // file and a passphrase file. Empty file names are ignored.
@@ -129,6 +134,7 @@ func LoadIdentities(identityFile, passphraseFile string) ([]age.Identity, error)
 		if err != nil {
 			return nil, err
 		}
+		redact.Add(secretKey.FindAllString(string(text), -1)...)
 		if all, err = age.ParseIdentities(bytes.NewReader(text)); err != nil {
 			err = explainKeys(err, string(text), "age1", "this is a public key; want the secret one that age-keygen wrote")
 			return nil, fmt.Errorf("%s: no age identities: %w", identityFile, err)

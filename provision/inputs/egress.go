@@ -7,6 +7,7 @@ import (
 
 	"k8s.io/client-go/util/cert"
 
+	"github.com/ha-install/ha-install/inventory/redact"
 	"github.com/ha-install/ha-install/inventory/usertext"
 	"github.com/ha-install/ha-install/provision/session"
 	"github.com/ha-install/ha-install/templates"
@@ -48,7 +49,9 @@ func readEgress(s *session.Session, report func(field string, err error, hint st
 
 func readLogin(file string) (string, error) {
 	login, err := usertext.ReadSecret(file)
-	if user, _, found := strings.Cut(login, ":"); err == nil && (!found || user == "" || strings.HasPrefix(user, "{")) {
+	user, password, found := strings.Cut(login, ":")
+	redact.AddLogin(user, password)
+	if err == nil && (!found || user == "" || strings.HasPrefix(user, "{")) {
 		err = fmt.Errorf("%s holds no login", file)
 	}
 	return login, err

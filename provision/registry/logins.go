@@ -12,6 +12,7 @@ import (
 	"github.com/google/go-containerregistry/pkg/name"
 	"github.com/google/go-containerregistry/pkg/v1/remote/transport"
 
+	"github.com/ha-install/ha-install/inventory/redact"
 	"github.com/ha-install/ha-install/provision/download"
 )
 
@@ -57,6 +58,10 @@ func read[T any](ctx context.Context, c *Client, repo name.Repository, do func(*
 			err = fmt.Errorf("%w; the stored login cannot be read: %s; DOCKER_CONFIG selects another configuration", err, first)
 		}
 		return result, err
+	}
+	if stored, err := authn.Authorization(ctx, auth); err == nil { // a registry may quote it
+		redact.AddLogin(stored.Username, stored.Password)
+		redact.Add(stored.IdentityToken, stored.RegistryToken)
 	}
 	if result, err = as(auth); auth == authn.Anonymous || !denied(err) {
 		return result, err

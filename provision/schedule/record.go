@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/ha-install/ha-install/inventory"
+	"github.com/ha-install/ha-install/inventory/redact"
 	"github.com/ha-install/ha-install/provision/quorum"
 	"github.com/ha-install/ha-install/provision/units"
 	"github.com/ha-install/ha-install/templates"
@@ -95,7 +96,7 @@ func (s State) Write(file string) error {
 		return err
 	}
 	defer os.Remove(f.Name()) // does nothing after the rename
-	_, err = f.Write(append(data, '\n'))
+	_, err = f.Write(append(redact.Bytes(data), '\n'))
 	if err == nil {
 		err = f.Sync()
 	}

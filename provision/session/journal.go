@@ -7,13 +7,14 @@ import (
 	"sync"
 	"time"
 
+	"github.com/ha-install/ha-install/inventory/redact"
 	"github.com/ha-install/ha-install/provision/host"
 	"github.com/ha-install/ha-install/provision/phase"
 	"github.com/ha-install/ha-install/templates/timing"
 )
 
 // Entry is one line of an operation's journal. A journal has a begin entry, the run's
-// events in order, and an end entry. Like events, entries hold no secrets.
+// events in order, and an end entry. Secrets are hidden when it is written.
 type Entry struct {
 	N int `json:"n"` // sequence number from 1; a duplicate is a resent line
 	phase.Event
@@ -85,6 +86,7 @@ func (j *journal) write(e Entry, sync bool) {
 	if err != nil {
 		return // the types have nothing that cannot be encoded
 	}
+	line = redact.Bytes(line)
 	if sync {
 		j.synced = j.n
 	}

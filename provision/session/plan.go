@@ -1,6 +1,7 @@
 package session
 
 import (
+	"bytes"
 	"cmp"
 	"context"
 	"crypto/sha256"
@@ -13,6 +14,7 @@ import (
 	"strings"
 
 	"github.com/ha-install/ha-install/inventory"
+	"github.com/ha-install/ha-install/inventory/redact"
 	"github.com/ha-install/ha-install/inventory/usertext"
 	"github.com/ha-install/ha-install/provision/phase"
 )
@@ -56,10 +58,22 @@ func newPlan(ctx context.Context, c *inventory.Cluster, more func() (map[string]
 	if p.Plan, err = planner.Make(ctx, stages); err != nil {
 		return Plan{}, err
 	}
+	if err := hideSecrets(&p.Plan); err != nil {
+		return Plan{}, err
+	}
 	p.reasons = planner.Dropouts.LeftOut()
 	p.LeftOut = slices.Sorted(maps.Keys(p.reasons))
 	p.Digest, err = p.digest()
 	return p, err
+}
+
+// hideSecrets must come before the digest, or a plan that the output has filtered would count as changed.
+func hideSecrets(p *phase.Plan) error {
+	data, err := json.Marshal(p)
+	if hidden := redact.Bytes(data); err == nil && !bytes.Equal(hidden, data) {
+		return json.Unmarshal(hidden, p)
+	}
+	return err
 }
 
 // RequireNoneLeftOut returns the error that a run of this plan would end with, if any.

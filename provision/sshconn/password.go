@@ -7,6 +7,7 @@ import (
 	"os"
 	"sync"
 
+	"github.com/ha-install/ha-install/inventory/redact"
 	"github.com/ha-install/ha-install/inventory/usertext"
 	"github.com/ha-install/ha-install/provision/host"
 )
@@ -31,6 +32,7 @@ func NewPassword(text string) *Password {
 	if text == "" {
 		return nil
 	}
+	redact.Add(text)
 	p, _ := passwords.LoadOrStore(text, &Password{text: text})
 	return p.(*Password)
 }

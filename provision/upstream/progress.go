@@ -9,6 +9,7 @@ import (
 
 	"golang.org/x/term"
 
+	"github.com/ha-install/ha-install/inventory/redact"
 	"github.com/ha-install/ha-install/provision/download"
 	"github.com/ha-install/ha-install/provision/units"
 )
@@ -30,7 +31,7 @@ func newProgress(out io.Writer) *progress {
 	if out == nil {
 		out = io.Discard
 	}
-	file, _ := out.(*os.File)
+	file, _ := redact.Unwrap(out).(*os.File)
 	return &progress{out: out, terminal: file != nil && term.IsTerminal(int(file.Fd())) && os.Getenv("TERM") != "dumb"}
 }
 

@@ -417,7 +417,7 @@ func (s *Server) apply(w http.ResponseWriter, r *http.Request, at key, old, body
 	}
 	merged := merge(copied(old), body)
 	delete(merged["metadata"].(Object), "creationTimestamp")
-	if refusesChange(w, at, old, merged) {
+	if refusesType(w, at, merged) || refusesChange(w, at, old, merged) {
 		return false
 	}
 	if old != nil && reflect.DeepEqual(old, merged) {

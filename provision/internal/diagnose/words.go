@@ -5,6 +5,8 @@ import (
 	"regexp"
 	"strings"
 	"unicode"
+
+	"github.com/ha-install/ha-install/inventory/redact"
 )
 
 // secrets match what other programs may have logged. The first group of each stays.
@@ -17,8 +19,9 @@ var secrets = []*regexp.Regexp{
 	regexp.MustCompile(`(\beyJ)[\w-]+\.[\w-]+\.[\w-]+`),   // a JWT
 }
 
-// Redact removes from a log whatever looks like a secret.
+// Redact removes from a log the secrets that this program knows, and whatever looks like another.
 func Redact(text []byte) []byte {
+	text = redact.Bytes(text)
 	for _, secret := range secrets {
 		text = secret.ReplaceAll(text, []byte("${1}[removed]"))
 	}
@@ -52,6 +55,7 @@ func quotation(text string) string {
 // Printable puts text from a host on one short line, without anything that steers a terminal.
 // It shortens in the middle, because an error ends with its reason.
 func Printable(text string) string {
+	text = redact.Text(text) // a secret that is cut would not be recognized later
 	runes := []rune(strings.Join(strings.FieldsFunc(colour.ReplaceAllString(text, ""), func(r rune) bool {
 		return unicode.IsSpace(r) || !unicode.IsPrint(r)
 	}), " "))

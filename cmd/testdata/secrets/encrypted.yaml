@@ -1,0 +1,3 @@
+anything: ENC[AES256_GCM,data:AA]
+sops:
+  mac: ENC[AES256_GCM,data:AA]

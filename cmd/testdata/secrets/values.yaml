@@ -1,0 +1,1 @@
+adminPassword: Zq7-Addon.valuesFile-
