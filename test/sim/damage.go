@@ -62,6 +62,21 @@ func (h *Host) takeAway(kind, name string) (had bool) {
 	return had
 }
 
+// PutBack gives a host a file that Damage has taken, and starts the daemons that a boot would start.
+func (w *World) PutBack(name, path string, f File) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	h := w.hosts[name]
+	h.Files[path] = f
+	h.Reloaded = h.sums("/etc/systemd/system")
+	for _, unit := range []string{containerdUnit, kubeletUnit} {
+		if u := h.Units[unit]; u != nil && u.Enabled && !u.Active && !h.off {
+			_ = h.start(nil, unit) // status shows a failure
+		}
+	}
+	w.acceptLosses()
+}
+
 // Ailments says what Damage and Fill have done to the service of these Nodes, and is not mended yet.
 func (w *World) Ailments(nodes []string) (all []string) {
 	w.mu.Lock()

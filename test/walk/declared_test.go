@@ -16,11 +16,6 @@ import (
 
 func (o *Operator) warnings() string { return strings.Join(o.Status(o.Current()).Warnings, "\n") }
 
-// writtenByKubeadm reports whether apply leaves a file to a command that status prints for the host.
-func writtenByKubeadm(ih inventory.Host, file string) bool {
-	return strings.HasPrefix(file, "/var/lib/kubelet/") || file == kubehost.KubeletConf && ih.Role == inventory.RoleControlPlane
-}
-
 func TestEachDeclaredItemIsMissedAndBroughtBack(t *testing.T) {
 	t.Parallel()
 	var rows []sequence

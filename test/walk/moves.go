@@ -94,6 +94,7 @@ func (s *Sites) Take(t *testing.T, w Walk) (wrong, transcript []string) {
 			}
 		}
 		if len(o.Wrong) == 0 {
+			o.mendByHand()
 			o.WayOut()
 		}
 		if wrong, transcript = o.Wrong, o.Transcript; t.Failed() { // by the simulator itself, so Take does not return

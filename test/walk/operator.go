@@ -52,6 +52,7 @@ type Operator struct {
 	points  int  // the cut points of the last command
 	steps   []Step
 	disks   []*sim.Disks // from before each command
+	byHand  []lostFile
 	tally   *Tally
 
 	editsByHand bool

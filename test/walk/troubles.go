@@ -1,6 +1,7 @@
 package walk
 
 import (
+	"maps"
 	"slices"
 	"strings"
 
@@ -8,6 +9,7 @@ import (
 
 	"github.com/ha-install/ha-install/inventory"
 	"github.com/ha-install/ha-install/provision/kube"
+	"github.com/ha-install/ha-install/provision/kubehost"
 	"github.com/ha-install/ha-install/provision/status"
 	"github.com/ha-install/ha-install/test/sim"
 )
@@ -16,11 +18,39 @@ import (
 // goes on until it is restarted. It fails for an item that the simulated host does not have.
 func (o *Operator) Damage(name, kind, item string) error {
 	o.pause()
+	had := maps.Clone(o.World.Host(name).Files)
 	if err := o.World.Damage(name, kind, item); err != nil {
 		return err
 	}
+	ih, _ := o.Current().HostByName(name)
+	if file := sim.ProgramFile(item); had[file].Content != nil && (o.Current().IsAdopted() || writtenByKubeadm(ih, file)) {
+		o.byHand = append(o.byHand, lostFile{name, file, had[file]})
+	}
 	o.note("# %s loses the %s %s", name, kind, item)
 	return nil
+}
+
+// writtenByKubeadm reports whether apply leaves a file to a command that status prints for the host.
+func writtenByKubeadm(ih inventory.Host, file string) bool {
+	return strings.HasPrefix(file, "/var/lib/kubelet/") || file == kubehost.KubeletConf && ih.Role == inventory.RoleControlPlane
+}
+
+// lostFile is one that no verb brings back: root runs kubeadm for it, or it belongs to the owner of an adopted host.
+type lostFile struct {
+	host, path string
+	sim.File
+}
+
+// mendByHand stands for that work, which the simulator cannot run. It leaves hosts alone that are no nodes any more.
+func (o *Operator) mendByHand() {
+	o.pause()
+	for _, lost := range o.byHand {
+		files := o.World.Host(lost.host).Files
+		if files[lost.path].Content == nil && files[kubehost.PKIDir+"/ca.crt"].Content != nil {
+			o.note("# %s gets %s back by hand", lost.host, lost.path)
+			o.World.PutBack(lost.host, lost.path, lost.File)
+		}
+	}
 }
 
 // Crash ends a daemon, such as kubelet. systemd starts it again unless Damage has taken what it needs.
