@@ -26,9 +26,10 @@ func (w *World) Revert(name string, to *Disks) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	h := w.hosts[name]
-	boots, lost := h.boots, h.Lost
+	boots, lost, damaged := h.boots, h.Lost, h.damaged
 	h.take(to.state.hosts[name])
-	h.boots, h.Lost, h.gone, h.secrets = boots, lost, true, nil
+	h.boots, h.Lost, h.damaged = boots, lost, damaged
+	h.gone, h.secrets = true, nil
 	if h.stopped == nil {
 		h.stopped = to.data
 	}

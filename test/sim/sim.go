@@ -241,12 +241,13 @@ func (w *World) Wipe(c *inventory.Cluster, name string) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	old := w.hosts[name]
-	servers, tunnels := old.servers, old.tunnels
+	servers, tunnels, damaged := old.servers, old.tunnels, old.damaged
 	address, peerURL, moved := old.address, old.peerURL, old.moved
 	if *old = *newHost(w, ih); moved {
 		old.address, old.peerURL, old.moved = address, peerURL, true
 	}
 	old.servers, old.tunnels = servers, tunnels
+	old.damaged = damaged // its Node may still be not ready
 }
 
 // Lost lists the cluster data and keys that were deleted or overwritten.
