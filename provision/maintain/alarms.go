@@ -2,6 +2,7 @@ package maintain
 
 import (
 	"context"
+	"errors"
 	"fmt"
 
 	"github.com/ha-install/ha-install/inventory"
@@ -49,10 +50,25 @@ func quorumDespiteAlarms(s *session.Session, title string) phase.Check {
 	return gate.QuorumWith(s, quorum.Want{What: title, AllHealthy: true, NoSpace: true})
 }
 
+// allMembersRun is the first gate. The usual ways to bring a member back need an etcd that takes writes.
+func allMembersRun(s *session.Session) phase.Check {
+	check := quorumDespiteAlarms(s, "before revisions are compacted")
+	run := check.Run
+	check.Run = func(ctx context.Context) error {
+		err := run(ctx)
+		if refused, is := errors.AsType[*quorum.Error](err); is && refused.Verdict.State == quorum.Degraded {
+			refused.Run = "start each member that is down, then the same command again; " +
+				"if one cannot start: ha-install recover --way survivor INVENTORY, which rebuilds the cluster from the others and frees space"
+		}
+		return err
+	}
+	return check
+}
+
 func compact(s *session.Session) phase.Phase {
 	return phase.Phase{
 		Name: "compact", Done: func(ctx context.Context) (bool, error) { return noAlarm(ctx, s) },
-		Needs:       []phase.Check{quorumDespiteAlarms(s, "before revisions are compacted")},
+		Needs:       []phase.Check{allMembersRun(s)},
 		Do:          func(ctx context.Context) error { return etcddata.CompactAll(ctx, s) },
 		Gate:        []phase.Check{quorumDespiteAlarms(s, "revisions are compacted")},
 		GateTimeout: timing.RestartTimeout,

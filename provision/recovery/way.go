@@ -187,7 +187,7 @@ func (f recoverFacts) choose(chosen Way) (Way, string, error) {
 			Run: "bring it back, then the same command again; if it is permanently lost: ha-install recover --way backup --lost " + strings.Join(f.stuck, ",") + " INVENTORY, which starts over from the best backup; the interrupted run's snapshot is also a backup, in " + f.snapshot}
 	case f.quorum && len(returned) > 0:
 		return WayClean, fmt.Sprintf("%s came back with data of the old cluster, which cannot merge with the current one", strings.Join(returned, ", ")), nil
-	case f.full && (chosen == WayNone || f.quorum || len(away) == 0):
+	case f.full && (chosen == WayNone || f.quorum || len(away)+len(f.withoutMember()) == 0):
 		return "", "", f.noSpace(away)
 	case f.quorum && !back:
 		return "", "", refuseRebuild()
@@ -255,6 +255,11 @@ func (f recoverFacts) refuseRollback(restartable, majority int) error {
 	}
 }
 
+// withoutMember returns the reachable masters whose etcd does not answer. No verb joins or repairs one while etcd is full.
+func (f recoverFacts) withoutMember() []string {
+	return f.names(func(m recoveryMaster) bool { return !m.unreachable && !m.answers })
+}
+
 // noSpace refuses to recover an etcd that is full but otherwise healthy: no recovery frees
 // space without losing data.
 func (f recoverFacts) noSpace(away []string) error {
@@ -264,6 +269,8 @@ func (f recoverFacts) noSpace(away []string) error {
 		if !f.quorum {
 			run += ". If they are permanently lost: ha-install recover --way survivor --lost " + strings.Join(away, ",") + " INVENTORY, which rebuilds the cluster from the remaining masters and frees space"
 		}
+	} else if down := f.withoutMember(); len(down) > 0 && !f.quorum {
+		run = "ha-install recover --way survivor INVENTORY, which rebuilds the cluster and frees space; disarming the alarm would need etcd on " + strings.Join(down, ", ")
 	}
 	return &failure.ConflictError{
 		What: "the cluster has quorum but rejects writes",

@@ -62,6 +62,21 @@ func TestTroublesAreReal(t *testing.T) {
 	})
 }
 
+// Random walks have found these.
+func TestAFullEtcdLacksAMember(t *testing.T) {
+	t.Parallel()
+	takeAll(t, []sequence{
+		{"that is off", threeMasters, func(_ *testing.T, o *Operator) {
+			o.FillEtcd()
+			o.PowerOff("cp-2")
+		}},
+		{"that is reinstalled", threeMasters, func(_ *testing.T, o *Operator) {
+			o.FillEtcd()
+			o.Reinstall("cp-1")
+		}},
+	})
+}
+
 func TestAWalkNoticesLostData(t *testing.T) {
 	t.Parallel()
 	sites := NewSites(t)

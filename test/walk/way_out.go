@@ -109,6 +109,9 @@ func (o *Operator) follow(line string) string {
 		o.PowerOff(name[1])
 		return ""
 	}
+	if _, instead, has := strings.Cut(run, "permanently lost: "); has && rebuilds && len(o.off()) > 0 { // a host that is off stays off
+		return NextAfter("\nrun: " + instead)
+	}
 	if flag := moreFlags.FindStringSubmatch(run); flag != nil && rebuilds {
 		return line + " " + flag[1]
 	}
