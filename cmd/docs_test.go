@@ -46,17 +46,19 @@ func manualPages(t *testing.T) []string {
 }
 
 func TestEveryVerbAndExitCodeIsInTheManual(t *testing.T) {
-	text, err := os.ReadFile("docs/commands.md")
-	if err != nil {
-		t.Fatal(err)
+	written := "" // the generated references name every verb anyway
+	for _, file := range manualPages(t) {
+		if !strings.HasPrefix(file, "docs/reference-") {
+			written += readPage(t, file)
+		}
 	}
 	all := verbs(newRoot())
 	if len(all) < 30 {
 		t.Errorf("only %d verbs were found", len(all))
 	}
 	for name := range all {
-		if !strings.Contains(string(text), "`"+name+"`") {
-			t.Errorf("docs/commands.md does not name `%s`", name)
+		if !strings.Contains(written, "`"+name+"`") && !strings.Contains(written, "ha-install "+name) {
+			t.Errorf("no page explains `%s`", name)
 		}
 	}
 	codes := regexp.MustCompile(`(?m)^  (\d+) `).FindAllStringSubmatch(exitcode.Help, -1)
@@ -64,8 +66,8 @@ func TestEveryVerbAndExitCodeIsInTheManual(t *testing.T) {
 		t.Errorf("only %d exit codes were found", len(codes))
 	}
 	for _, code := range codes {
-		if !strings.Contains(string(text), "\n| "+code[1]+" | ") {
-			t.Errorf("docs/commands.md does not have exit code %s", code[1])
+		if !strings.Contains(readPage(t, "docs/automation.md"), "\n| "+code[1]+" | ") {
+			t.Errorf("docs/automation.md does not have exit code %s", code[1])
 		}
 	}
 }

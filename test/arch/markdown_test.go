@@ -73,6 +73,8 @@ func TestLinksLeadSomewhere(t *testing.T) {
 				t.Errorf("%s: %s: %v", name, l[1], err)
 			} else if anchor != "" && !anchors(all[to])[anchor] {
 				t.Errorf("%s: %s: %s has no such heading", name, l[1], to)
+			} else if strings.HasPrefix(all[to], "This page has moved") { // it stays only for bookmarks
+				t.Errorf("%s: %s has moved; link to its new place", name, to)
 			}
 		}
 	}
