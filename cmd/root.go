@@ -12,6 +12,7 @@ import (
 	"strings"
 
 	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
 
 	"github.com/ha-install/ha-install/cmd/auditcmd"
 	"github.com/ha-install/ha-install/cmd/backupcmd"
@@ -36,6 +37,7 @@ func Execute(ctx context.Context, args []string, in io.Reader, out, errOut io.Wr
 func execute(ctx context.Context, root *cobra.Command, args []string, in io.Reader, rawOut, rawErrOut io.Writer) int {
 	silenceLibraries()
 	registerEnvironment(args)
+	exemptVerbs(root)
 	out, errOut := redact.NewWriter(rawOut), redact.NewWriter(rawErrOut)
 	defer func() { _, _ = out.Flush(), errOut.Flush() }() // there is nowhere to report it
 	root.SetArgs(args)
@@ -73,6 +75,15 @@ func execute(ctx context.Context, root *cobra.Command, args []string, in io.Read
 func registerEnvironment(args []string) {
 	redact.AddURLs(slices.Concat(args, os.Environ())...) // of proxies and mirrors
 	redact.Add(os.Getenv(sshconn.EnvSudoPassword), os.Getenv("AWS_SECRET_ACCESS_KEY"), os.Getenv("AWS_SESSION_TOKEN"))
+}
+
+// exemptVerbs keeps the commands that we print whole, even if a chart has a value such as "maintenance".
+func exemptVerbs(c *cobra.Command) {
+	redact.Exempt(c.Name())
+	c.Flags().VisitAll(func(f *pflag.Flag) { redact.Exempt(f.Name) })
+	for _, verb := range c.Commands() {
+		exemptVerbs(verb)
+	}
 }
 
 // resumeCommand returns the command line that resumes a stopped run. It drops --plan FILE,

@@ -300,3 +300,9 @@ func TestAKubeconfigStaysWhole(t *testing.T) {
 		t.Errorf("got %s", &out)
 	}
 }
+
+func TestAValueThatIsAVerbOrAFlagStaysVisible(t *testing.T) {
+	redact.Add("maintenance", "drop-addon")
+	says(t, "--help", 0, "maintenance")
+	says(t, "apply --help", 0, "--drop-addon")
+}
