@@ -102,6 +102,30 @@ type verbReference struct {
 	flags    *pflag.FlagSet // those that several verbs have alike
 }
 
+// explainedIn has the verbs whose page says all that their help does. The reference links there instead of repeating it.
+var explainedIn = map[string]string{
+	"adopt":                            "adopt.md",
+	"apply":                            "install.md",
+	"certs rotate-ca":                  "certificates.md#new-cas",
+	"certs rotate-encryption-key":      "keys.md#the-key-for-secrets",
+	"certs rotate-service-account-key": "keys.md#the-key-for-service-accounts",
+	"etcd alarms disarm":               "etcd.md#the-database-is-full",
+	"init":                             "inventory.md",
+	"inventory":                        "unfinished.md#the-cluster-knows-its-inventory",
+	"maintenance begin":                "maintenance.md#take-a-host-out-of-service",
+	"maintenance end":                  "maintenance.md#return-it-to-service",
+	"migrate addresses":                "addresses.md",
+	"migrate endpoint":                 "endpoint.md",
+	"migrate network":                  "cilium.md#from-flannel-to-cilium",
+	"plan":                             "runs.md",
+	"reboot":                           "maintenance.md#reboots-and-system-updates",
+	"recover":                          "recovery.md#quorum-is-lost",
+	"replace":                          "recovery.md#a-master-is-lost",
+	"shutdown":                         "maintenance.md#shut-the-cluster-down",
+	"start":                            "maintenance.md#start-it-again",
+	"upgrade":                          "upgrade.md",
+}
+
 // sharedPassage is a text in the help of several verbs.
 type sharedPassage struct{ heading, text string }
 
@@ -112,13 +136,13 @@ func TestReferenceOfTheVerbsIsCurrent(t *testing.T) {
 	r.passages = []sharedPassage{
 		{"Interrupts", cli.InterruptHelp},
 		{"Events", progress.EventHelp},
-		{"Addons and their data", r.passage(t, "apply refuses to remove an addon", "both plan and apply.")},
 		{"Copy locations", r.passage(t, "A finished backup is copied", "The local backup is kept.")},
 		{"Objects in a backup", r.passage(t, "The backup is verified, and started", "no volume contents.")},
 		{"Variables for downloads", r.passage(t, "Environment:\n  HA_INSTALL_MIRROR_FILES", "SSL_CERT_DIR")},
 	}
 	page := generatedNote + "# Reference: verbs and flags\n\n" +
-		"This is what `--help` prints for each verb, with the shared parts only once. The [exit codes](automation.md#exit-codes) have their own table.\n\n" +
+		"This is what `--help` prints for each verb, with the shared parts only once. Where a page explains a verb, a link replaces its description and examples.\n" +
+		"The [exit codes](automation.md#exit-codes) have their own table.\n\n" +
 		r.contents() + "\n## Flags of every verb\n\n" + fenced(r.root.PersistentFlags().FlagUsages()) +
 		"\n## Shared flags\n\nEach verb names those that it takes.\n\n" + fenced(r.flags.FlagUsages())
 	for _, p := range r.passages {
@@ -228,10 +252,15 @@ func (r verbReference) section(c *cobra.Command) string {
 		}
 	}
 	help = strings.TrimSpace(help)
+	page, explained := explainedIn[verbName(c)]
+	if explained {
+		help = c.Short + "."
+		links = slices.Insert(links, 0, "[How to use it]("+page+")")
+	}
 	if _, arguments, found := strings.Cut(c.Use, " "); found {
 		help += "\n\nArguments:\n  " + arguments
 	}
-	if c.HasExample() {
+	if c.HasExample() && !explained {
 		help += "\n\nExamples:\n" + c.Example
 	}
 	own := pflag.NewFlagSet("", pflag.ContinueOnError)
@@ -252,7 +281,7 @@ func (r verbReference) section(c *cobra.Command) string {
 		text += "\n[Shared flags](#shared-flags): " + strings.Join(shared, ", ") + ".\n"
 	}
 	if len(links) > 0 {
-		text += "\nSee also: " + strings.Join(links, ", ") + ".\n"
+		text += "\nSee: " + strings.Join(links, ", ") + ".\n"
 	}
 	return text
 }
