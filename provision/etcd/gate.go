@@ -42,6 +42,10 @@ func (m *Members) Gate(ctx context.Context, w quorum.Want, budget time.Duration)
 		if left := quorum.ElectionTimeout - last.StableFor.Duration(); miss.OnlyStability && left > 0 {
 			wait = left
 		}
+		if w.Hash && m.now().Sub(last.At) > quorum.SampleLifetime/2 { // the next probe needs a sample that still counts
+			m.Probe(ctx, Options{ReadOnly: true, NoSpace: w.NoSpace})
+			wait = quorum.ElectionTimeout
+		}
 		if err := pause(ctx, wait); err != nil {
 			if whole.Err() != nil {
 				return last, miss.Err(w, last, whole.Err())

@@ -91,13 +91,13 @@ func (m *Members) Observe(ctx context.Context, o Options) quorum.Observation {
 	}
 	once.Wait()
 	catchUp(ctx, obs.Views, conns)
+	obs.At = m.now() // when leader and term were read, however long the hash takes
 	if o.Hash {
 		hashAll(whole, obs.Views, conns)
 	}
 	m.mu.Lock()
 	obs.History = slices.Clone(m.history)
 	m.mu.Unlock()
-	obs.At = m.now()
 	return obs
 }
 
