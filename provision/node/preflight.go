@@ -120,6 +120,7 @@ func PreflightOnly(k *Kit, counts func(preflight.Finding) bool) phase.Phase {
 
 func preflightFor(k *Kit, options preflight.Options, counts func(preflight.Finding) bool) phase.Phase {
 	options.LeftBehind = inventory.HostNames(k.LeftBehind())
+	options.Repair = k.Repairs()
 	return phase.Phase{
 		Name: "preflight", GateTimeout: preflightTimeout,
 		Gate: []phase.Check{{Name: "preflight", Run: func(ctx context.Context) error {

@@ -198,12 +198,15 @@ func decideClocks(all []checkedHost) []Finding {
 		fix = "the hosts agree with each other: set the clock of the machine that runs ha-install"
 	}
 	var out []Finding
+	usual := medianOffset(all)
 	for _, s := range all {
 		off, within := s.facts.ClockOffset, s.facts.ClockError
 		seen := fmt.Sprintf("%+.3f s from this machine's clock, ± %.3f s", off.Seconds(), within.Seconds())
 		v := ok("%s", seen)
 		switch sure := off.Abs() - within; {
-		case sure > clockRefuse:
+		case s.opt.Repair && (off-usual).Abs()-within > clockRefuse:
+			v = fail(fmt.Sprintf("%+.3f s from the other hosts' clocks, ± %.3f s", (off-usual).Seconds(), within.Seconds()), "within 60 s", fix)
+		case !s.opt.Repair && sure > clockRefuse:
 			v = fail(seen, "within 60 s", fix)
 		case sure > clockWarn:
 			v = warn(seen, "within 0.5 s", fix)
@@ -211,6 +214,23 @@ func decideClocks(all []checkedHost) []Finding {
 		out = append(out, findingsFor(s.host.Name, CheckClock, v)...)
 	}
 	return out
+}
+
+// medianOffset prefers this machine's side if the hosts are split evenly.
+func medianOffset(all []checkedHost) time.Duration {
+	if len(all) == 0 {
+		return 0
+	}
+	var offsets []time.Duration
+	for _, s := range all {
+		offsets = append(offsets, s.facts.ClockOffset)
+	}
+	slices.Sort(offsets)
+	low, high := offsets[(len(all)-1)/2], offsets[len(all)/2]
+	if low.Abs() < high.Abs() {
+		return low
+	}
+	return high
 }
 
 func spread(all []checkedHost) time.Duration {

@@ -93,6 +93,21 @@ func TestClockBlamesTheOperator(t *testing.T) {
 	}
 }
 
+func TestARepairComparesTheHostsWithEachOther(t *testing.T) {
+	c, facts := testCluster(), map[string]*hostfacts.Facts{}
+	for _, h := range c.Spec.Hosts {
+		f := healthy(h)
+		f.ClockOffset = 2 * time.Hour
+		facts[h.Name] = &f
+	}
+	facts["w-1"].ClockOffset = 0
+	for _, f := range decideClocks(subjects(c, &Options{Repair: true}, facts)) {
+		if f.Severity == Error != (f.Host == "w-1") {
+			t.Errorf("%+v", f)
+		}
+	}
+}
+
 func TestHostGatewaysNeedOneLink(t *testing.T) {
 	c, facts := testCluster(), map[string]*hostfacts.Facts{}
 	c.Spec.Network.CNI.Backend = inventory.CNIBackendHostGW

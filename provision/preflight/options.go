@@ -30,6 +30,8 @@ type Options struct {
 	Ours func(hostName string) bool
 	// DiskProbe measures the latency of etcd's disk; nil skips that check.
 	DiskProbe Probe
+	// Repair compares the hosts' clocks with each other. This machine's clock then only earns a warning.
+	Repair bool
 	// ListenAlways listens for foreign VRRP adverts even on balancers that already use
 	// the inventory's router ID. Listening takes listenFor. It also probes the links
 	// between hosts that are in the cluster already.

@@ -135,7 +135,9 @@ func (s *Session) takeLock(ctx context.Context, verb string, fence context.Cance
 		return nil, s.lockError(err)
 	}
 	for _, name := range l.masters {
-		l.journal.to = append(l.journal.to, l.held[name])
+		if held := l.held[name]; held != nil { // a repair may have left a master out just now
+			l.journal.to = append(l.journal.to, held)
+		}
 	}
 	return l, nil
 }

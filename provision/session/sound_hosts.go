@@ -84,3 +84,17 @@ func (w Workflow) outcome(s *Session) error {
 	return fmt.Errorf("%s has finished, but without %s\nwhy: %w\nrun: ha-install status INVENTORY, which names the repair",
 		w.Verb, strings.Join(s.SickHosts(), ", "), joinByHost(failed))
 }
+
+// Repairs reports whether the running workflow has CanSpare.
+func (s *Session) Repairs() bool { return s.repair != nil }
+
+// CanSpare replaces the workflow's CanSpare from now on, for a repair whose steps need different hosts. In a
+// workflow that is a change, it does nothing.
+func (s *Session) CanSpare(canSpare func(inventory.Host) bool) {
+	if s.repair == nil {
+		return
+	}
+	s.repair.mu.Lock()
+	defer s.repair.mu.Unlock()
+	s.repair.canSpare = canSpare
+}
