@@ -151,7 +151,7 @@ func prepareHosts(k *node.Kit) []phase.Stage {
 		phase.Together(k.InParallel(c.Spec.Hosts, node.InstallSoftware), phase.One(node.EnsureSecrets(k))),
 	}, node.PreflightAgain(k), []phase.Stage{
 		phase.InParallel(bare, func(ih inventory.Host) phase.Phase { return node.Configure(k, ih) }),
-	}, repairEarly(k), []phase.Stage{reconfigureNodes(k, running)})
+	}, liftStrayHolds(k), repairEarly(k), []phase.Stage{reconfigureNodes(k, running)})
 	if k.Established {
 		stages = append(stages, k.InParallel(c.Nodes(), node.Images))
 	}

@@ -32,6 +32,9 @@ func (r *Rebuild) ReclaimSpace() phase.Phase {
 			return !slices.ContainsFunc(all, func(s quorum.Status) bool { return !BelowQuota(s) }), err
 		},
 		Do: func(ctx context.Context) error {
+			if err := r.requireAllMasters(); err != nil {
+				return err
+			}
 			if err := CompactAll(ctx, r.Session); err != nil {
 				return err
 			}
@@ -55,6 +58,16 @@ func (r *Rebuild) ReclaimSpace() phase.Phase {
 			Text: "compacted, defragmented and their alarms taken back: they are at their quota",
 		}),
 	}
+}
+
+// requireAllMasters fails if one was left out: its database would stay full, and raise the alarm again.
+func (r *Rebuild) requireAllMasters() error {
+	for _, ih := range r.Cluster.ControlPlanes() {
+		if why := r.LeftOut()[ih.Name]; why != nil {
+			return fmt.Errorf("the database of %s is full too, so space cannot be freed without it: %w", ih.Name, why)
+		}
+	}
+	return nil
 }
 
 // VerifyWrites runs all checks of the new cluster, including a write.
@@ -130,7 +143,7 @@ func (r *Rebuild) stillFull(ctx context.Context) error {
 		}
 		return phase.Final(&quorum.Error{
 			What: "free space", Verdict: Verdict(ctx, r.Session), Run: run,
-			Reason: fmt.Sprintf("the restored data is too large for the quota: the database of %s still has %s of %s after compaction and defragmentation, and rejects writes", r.Cluster.ControlPlanes()[i].Name, units.Bytes(s.DBSize), units.Bytes(s.DBQuota)),
+			Reason: fmt.Sprintf("the restored data is too large for the quota: the database of %s still has %s of %s after compaction and defragmentation, and rejects writes", r.Remaining(r.Cluster.ControlPlanes())[i].Name, units.Bytes(s.DBSize), units.Bytes(s.DBQuota)),
 		})
 	}
 	return nil

@@ -40,7 +40,7 @@ func Verdict(ctx context.Context, s *session.Session) quorum.Verdict {
 
 // LeaderLast returns the masters with the etcd leader last, so that leadership moves once.
 func LeaderLast(s *session.Session, v quorum.Verdict) []inventory.Host {
-	return controlplane.Order(s.Cluster.ControlPlanes(), func(ih inventory.Host) controlplane.Standing {
+	return controlplane.Order(s.Remaining(s.Cluster.ControlPlanes()), func(ih inventory.Host) controlplane.Standing {
 		return controlplane.Standing{Leads: controlplane.Leads(v, ih)}
 	})
 }
@@ -55,10 +55,10 @@ func NoSpaceAlarms(ctx context.Context, s *session.Session) ([]quorum.Alarm, err
 	return slices.DeleteFunc(slices.Clone(v.Alarms), func(a quorum.Alarm) bool { return a.Kind != quorum.KindNoSpace }), nil
 }
 
-// Statuses returns each member's status, in inventory order.
+// Statuses returns the status of each master that is not left out, in inventory order.
 func Statuses(ctx context.Context, sess *session.Session) ([]quorum.Status, error) {
 	var all []quorum.Status
-	for _, ih := range sess.Cluster.ControlPlanes() {
+	for _, ih := range sess.Remaining(sess.Cluster.ControlPlanes()) {
 		s, err := sess.Etcd.MemberStatus(ctx, ih.Name)
 		if err != nil {
 			return nil, err

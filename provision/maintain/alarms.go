@@ -139,7 +139,7 @@ func allBelowQuota(s *session.Session) phase.Check {
 			return phase.Final(&quorum.Error{
 				What: "disarm", Verdict: etcddata.Verdict(ctx, s),
 				Reason: fmt.Sprintf("the database of %s still has %s of a quota of %s after compaction and defragmentation; the next write would raise the alarm again",
-					s.Cluster.ControlPlanes()[i].Name, units.Bytes(member.DBSize), units.Bytes(member.DBQuota)),
+					s.Remaining(s.Cluster.ControlPlanes())[i].Name, units.Bytes(member.DBSize), units.Bytes(member.DBQuota)),
 				Run: "delete objects that are not needed (deleting works while the alarm is raised), or raise quota-backend-bytes of etcd in its manifest on each master, and in the inventory too, since an upgrade or restore regenerates the manifest; then the same command again",
 			})
 		}

@@ -10,6 +10,7 @@ import (
 	"github.com/ha-install/ha-install/provision/etcd"
 	"github.com/ha-install/ha-install/provision/gate"
 	"github.com/ha-install/ha-install/provision/internal/rejoin"
+	"github.com/ha-install/ha-install/provision/internal/spare"
 	"github.com/ha-install/ha-install/provision/node"
 	"github.com/ha-install/ha-install/provision/phase"
 	"github.com/ha-install/ha-install/provision/quorum"
@@ -66,8 +67,8 @@ func (r *replacement) reconfigureRemaining() []phase.Stage {
 	before := *r.target.Cluster
 	before.Spec.Hosts = slices.Concat(before.Spec.Hosts, r.Lost)
 	return slices.Concat([]phase.Stage{phase.One(node.EnsureSecrets(r.remaining))}, rejoin.UpdateBalancers(r.remaining), []phase.Stage{
-		phase.One(pruneCertSANs(r.remaining, &before)),
-		phase.One(r.recordEnd()),
+		phase.One(spare.DespiteWebhooks(r.remaining.Session, pruneCertSANs(r.remaining, &before))),
+		phase.One(spare.DespiteWebhooks(r.remaining.Session, r.recordEnd())),
 		phase.One(verifyRemaining(r.remaining)),
 	})
 }

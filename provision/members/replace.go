@@ -15,6 +15,7 @@ import (
 	"github.com/ha-install/ha-install/provision/internal/fetch"
 	"github.com/ha-install/ha-install/provision/internal/rehearse"
 	"github.com/ha-install/ha-install/provision/internal/safeguard"
+	"github.com/ha-install/ha-install/provision/internal/spare"
 	"github.com/ha-install/ha-install/provision/layout"
 	"github.com/ha-install/ha-install/provision/node"
 	"github.com/ha-install/ha-install/provision/phase"
@@ -28,9 +29,11 @@ import (
 // or without their data. It removes all lost members by ID, one at a time under the gate,
 // before adding any: etcd rejects additions while a voter is down. It refuses if a dead
 // master responds or there is no quorum. The session must reach all hosts of ReplaceTarget or
-// RemoveDeadTarget. It resumes an interrupted run.
+// RemoveDeadTarget. It resumes an interrupted run. It finishes without other workers that fail, and names
+// them in its error.
 func Replace(o ReplaceOptions) session.Workflow {
-	return session.Workflow{Verb: o.verb(), Includes: func(ih inventory.Host) bool {
+	bystander := func(ih inventory.Host) bool { return spare.Worker(ih) && !slices.Contains(o.With, ih.Name) }
+	return session.Workflow{Verb: o.verb(), CanSpare: bystander, Includes: func(ih inventory.Host) bool {
 		return o.reusesName(ih.Name) && slices.Contains(inventory.HostNames(o.Lost), ih.Name)
 	}, Open: func(_ context.Context, s *session.Session) (session.Job, error) {
 		r := &replacement{ReplaceOptions: o, target: &node.Kit{Session: s}}
@@ -102,7 +105,7 @@ func (r *replacement) afterRemoval(ctx context.Context, run *phase.Runner) error
 	if err != nil {
 		return err
 	}
-	return run.Run(ctx, append(join, phase.One(r.recordEnd())))
+	return spare.RunApply(ctx, r.target.Session, run, append(join, phase.One(r.recordEnd())))
 }
 
 // previewAfterRemoval shows each join as one step.
@@ -224,7 +227,7 @@ func (r *replacement) removalStages() []phase.Stage {
 		phase.One(ready),
 		proofs,
 		phase.One(r.snapshot()),
-		phase.One(r.recordStart()),
+		phase.One(spare.DespiteWebhooks(r.remaining.Session, r.recordStart())),
 		phase.InSequence(append(back, r.uncleaned...), r.fence),
 		phase.InSequence(r.lost, r.removeLost),
 		phase.InSequence(slices.Concat(r.lost, r.uncleaned), r.deleteNode),

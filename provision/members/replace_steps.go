@@ -12,6 +12,7 @@ import (
 	"github.com/ha-install/ha-install/provision/etcd"
 	"github.com/ha-install/ha-install/provision/gate"
 	"github.com/ha-install/ha-install/provision/internal/keep"
+	"github.com/ha-install/ha-install/provision/internal/spare"
 	"github.com/ha-install/ha-install/provision/kube"
 	"github.com/ha-install/ha-install/provision/layout"
 	"github.com/ha-install/ha-install/provision/node"
@@ -214,7 +215,7 @@ func (r *replacement) removeLost(l *lostHost) phase.Phase {
 func (r *replacement) deleteNode(l *lostHost) phase.Phase {
 	p := node.Delete(r.remaining, l.Name, func() bool { return l.node })
 	p.Needs = r.stillDead(l)
-	return p
+	return spare.DespiteWebhooks(r.remaining.Session, p)
 }
 
 // plannedJoin summarises the apply phases that follow the removal as one plan step.

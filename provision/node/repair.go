@@ -41,12 +41,15 @@ func WantsUsualTaint(c *inventory.Cluster, ih inventory.Host) bool {
 // nodeRepair is what the Node of a host in service lacks.
 type nodeRepair struct {
 	register bool
+	restart  bool // the kubelet has missed a restore
 	labels   map[string]string
 	taints   []corev1.Taint
 	uncordon bool
 }
 
-func (r nodeRepair) due() bool { return r.register || r.uncordon || len(r.labels)+len(r.taints) > 0 }
+func (r nodeRepair) due() bool {
+	return r.register || r.restart || r.uncordon || len(r.labels)+len(r.taints) > 0
+}
 
 // NeedsRepair reports whether Repair has work to do. n is nil if the host has no Node.
 func NeedsRepair(c *inventory.Cluster, ih inventory.Host, n *corev1.Node) bool {
@@ -58,6 +61,7 @@ func decideRepair(c *inventory.Cluster, ih inventory.Host, n *corev1.Node) nodeR
 	if n == nil {
 		n = &corev1.Node{}
 	}
+	r.restart = MissedRestore(n)
 	r.uncordon = n.Annotations[kube.CordonedBy] == removeVerb
 	if ih.Role != inventory.RoleControlPlane { // a worker's kubelet registers with its taints
 		return r
@@ -134,8 +138,13 @@ func (r repairer) do(ctx context.Context, client *kube.Client) error {
 	if err != nil {
 		return err
 	}
-	if repair.register {
+	if repair.register || repair.restart {
 		if err := r.register(ctx); err != nil {
+			return err
+		}
+	}
+	if repair.restart {
+		if err := SetMissedRestore(ctx, client, r.ih.Name, false); err != nil {
 			return err
 		}
 	}
@@ -183,6 +192,9 @@ func (r repairer) register(ctx context.Context) error {
 func (r nodeRepair) explain(name string) (changes []phase.Change) {
 	if r.register {
 		changes = append(changes, phase.Change{Kind: phase.ChangeRestart, Name: "kubelet", Text: "registers the missing Node again"})
+	}
+	if r.restart {
+		changes = append(changes, phase.Change{Kind: phase.ChangeRestart, Name: "kubelet", Text: "it has missed a restore; pods go on"})
 	}
 	var texts []string
 	for _, key := range slices.Sorted(maps.Keys(r.labels)) {

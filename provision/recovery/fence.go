@@ -10,6 +10,7 @@ import (
 	"github.com/ha-install/ha-install/provision/balancer"
 	"github.com/ha-install/ha-install/provision/etcd"
 	"github.com/ha-install/ha-install/provision/etcddata"
+	"github.com/ha-install/ha-install/provision/internal/spare"
 	"github.com/ha-install/ha-install/provision/layout"
 	"github.com/ha-install/ha-install/provision/liveness"
 	"github.com/ha-install/ha-install/provision/phase"
@@ -40,11 +41,11 @@ func (rc *recovery) fenceOldCluster(r *restore.InPlace) []phase.Stage {
 	}
 	restored := backends{r.Kit, rc.fullInventory}
 	balancers := balancer.NewcomersLast(restored.balancersToUpdate(), rc.balancerFacts)
-	return []phase.Stage{
+	return spare.Apart(rc.sickBalancers,
 		phase.One(phase.Phase{Name: "lost", Gate: []phase.Check{stillLost, balancer.Unshared(r.Session, balancers)}}),
-		phase.InSequence(balancers, restored.dropLostBackends),
+		phase.InSequence(balancers, func(ih inventory.Host) phase.Phase { return rc.despiteSickBalancer(ih, restored.dropLostBackends(ih)) }),
 		phase.InParallel(fenced, func(ih inventory.Host) phase.Phase { return rc.fence(out, ih) }),
-	}
+	)
 }
 
 // fence stops the control plane and the balancer of a master that is left out.

@@ -8,6 +8,7 @@ import (
 	"github.com/ha-install/ha-install/inventory"
 	"github.com/ha-install/ha-install/provision/apply"
 	"github.com/ha-install/ha-install/provision/internal/gatekeeper"
+	"github.com/ha-install/ha-install/provision/internal/spare"
 	"github.com/ha-install/ha-install/provision/node"
 	"github.com/ha-install/ha-install/provision/phase"
 )
@@ -32,10 +33,11 @@ func (rc *recovery) joinBareMasters(ctx context.Context, run *phase.Runner) erro
 			empty = append(empty, m.name)
 		}
 	}
-	if bare {
+	if bare && rc.hasBalancer() {
 		if err := rc.requireBalancers(); err != nil {
 			return err
 		}
+		rc.CanSpare(spare.Worker)
 		k, err := node.Open(ctx, rc.Session)
 		if err != nil {
 			return err
@@ -44,7 +46,7 @@ func (rc *recovery) joinBareMasters(ctx context.Context, run *phase.Runner) erro
 		if err != nil {
 			return err
 		}
-		if err := run.Run(ctx, join); err != nil {
+		if err := spare.RunApply(ctx, rc.Session, run, join); err != nil {
 			return err
 		}
 	}
@@ -67,6 +69,12 @@ func (rc *recovery) joinBareMasters(ctx context.Context, run *phase.Runner) erro
 // offlineMemberAdvice says what to run for masters that are members but do not vote.
 func offlineMemberAdvice(name string) string {
 	return "If a host is only off: power it on, then ha-install recover INVENTORY. If it is lost: ha-install replace INVENTORY " + name
+}
+
+// hasBalancer is false if the run has left all balancers out. No master could join then, and its error names them.
+func (rc *recovery) hasBalancer() bool {
+	all := rc.Cluster.Balancers()
+	return len(all) == 0 || len(rc.Remaining(all)) > 0
 }
 
 // requireBalancers requires all balancers to be reachable. An absent one would not learn of

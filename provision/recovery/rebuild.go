@@ -10,6 +10,7 @@ import (
 	"github.com/ha-install/ha-install/inventory"
 	"github.com/ha-install/ha-install/provision/backup"
 	"github.com/ha-install/ha-install/provision/etcddata"
+	"github.com/ha-install/ha-install/provision/internal/spare"
 	"github.com/ha-install/ha-install/provision/node"
 	"github.com/ha-install/ha-install/provision/phase"
 	"github.com/ha-install/ha-install/provision/quorum"
@@ -56,13 +57,14 @@ func (rc *recovery) participates(ih inventory.Host) bool {
 	case rc.way == WayFinish:
 		return rc.note.Includes(ih) && !slices.Contains(rc.facts.excluded, ih.Name)
 	}
-	return m.MissingFile == "" && m.Marker.CASHA256 != ""
+	return m.MissingFile == "" && m.Marker.CASHA256 != "" && rc.sick[ih.Name] == nil
 }
 
 // prepareRestore returns a restore for the remaining masters.
 func (rc *recovery) prepareRestore(ctx context.Context, from string) (*restore.InPlace, error) {
 	o := restore.Options{From: from, Expected: rc.Expected, Again: true, Backup: rc.Backup}
 	rc.balancerFacts, _ = backends{rc.Kit, rc.fullInventory}.readFacts(ctx) // they only decide an order
+	rc.sickBalancers = spare.SickBalancers(ctx, rc.Session, backends{rc.Kit, rc.fullInventory}.balancers())
 	if rc.way == WayFinish {
 		return rc.restoreFromSource(etcddata.SourceOfNote(*rc.note), o), nil
 	}

@@ -10,6 +10,7 @@ import (
 	"github.com/ha-install/ha-install/provision/etcd"
 	"github.com/ha-install/ha-install/provision/internal/gatekeeper"
 	"github.com/ha-install/ha-install/provision/internal/rejoin"
+	"github.com/ha-install/ha-install/provision/internal/spare"
 	"github.com/ha-install/ha-install/provision/node"
 	"github.com/ha-install/ha-install/provision/phase"
 	"github.com/ha-install/ha-install/provision/session"
@@ -21,9 +22,9 @@ import (
 // bare ones. It resumes an interrupted run. If the cluster has quorum, it only joins the
 // masters that do not vote. Before rebuilding etcd, it returns *ConflictError unless every
 // unreachable master and balancer is declared lost, and *AliveError if one responds to a
-// probe.
+// probe. It finishes without the hosts that are sick, and names them in its error.
 func Workflow(o Options) session.Workflow {
-	return session.Workflow{Verb: "recover", Includes: notWorker, DuringRestore: true, Open: func(_ context.Context, s *session.Session) (session.Job, error) {
+	open := func(_ context.Context, s *session.Session) (session.Job, error) {
 		rc, err := newRecovery(s, o)
 		if err != nil {
 			return session.Job{}, err
@@ -33,7 +34,8 @@ func Workflow(o Options) session.Workflow {
 			Hosts: rc.Session, Begin: rc.begin, Safe: rc.mayGoOn, Then: rc.execute, Preview: rc.preview,
 			Inputs: rc.PlanInputs, Summary: rc.summary,
 		}, nil
-	}}
+	}
+	return session.Workflow{Verb: "recover", Includes: notWorker, DuringRestore: true, CanSpare: spare.NotMaster, Open: open}
 }
 
 // Plan returns what the workflow would do, and by which way. tell receives the
@@ -88,6 +90,7 @@ func (rc *recovery) assess(ctx context.Context) (err error) {
 		return state.UnfinishedRestoreError(*rc.note, "its hosts")
 	}
 	rc.full = rc.isFull(ctx)
+	rc.findSick(ctx)
 	rc.facts = rc.gather()
 	away := inventory.NotIn(rc.Cluster, rc.fullInventory.Spec.Hosts)
 	if err := status.RequireEtcdAccess(ctx, rc.Session, rc.verdict, rc.reusableMasters(), away); err != nil {
@@ -139,7 +142,10 @@ func (rc *recovery) execute(ctx context.Context, run *phase.Runner) error {
 			return err
 		}
 	}
-	return rc.joinBareMasters(ctx, run)
+	if err := rc.joinBareMasters(ctx, run); err != nil {
+		return err
+	}
+	return rc.reportSick()
 }
 
 // startMembers starts the members that are stopped, and reads the data of those that stay

@@ -25,7 +25,7 @@ func (rc *recovery) bringBack() []phase.Stage {
 // not answer. For a rebuild, etcd only needs to run: takeOfflineSnapshots can snapshot it
 // without quorum.
 func (rc *recovery) restartUnresponsive() []phase.Stage {
-	silent := rc.unresponsive()
+	silent := slices.DeleteFunc(rc.unresponsive(), func(ih inventory.Host) bool { return rc.sick[ih.Name] != nil })
 	if rc.way == WaySurvivor {
 		silent = slices.DeleteFunc(silent, func(ih inventory.Host) bool { return rc.seen[ih.Name].Runs["etcd"] })
 	}

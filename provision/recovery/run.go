@@ -41,13 +41,15 @@ type recovery struct {
 	seen          map[string]state.Master
 	balancerFacts map[string]node.HostFacts
 	outside       []string // workers that are no Nodes
-	verdict       quorum.Verdict
-	facts         recoverFacts
-	way           Way
-	why           string
-	full          bool               // etcd has quorum but rejects writes (NOSPACE)
-	note          *state.RestoreNote // of the interrupted or latest recovery; nil if none
-	best          backup.Manifest    // of facts.backup
+	// sick are the masters whose control plane could not start again, and sickBalancers the hosts whose HAProxy could not.
+	sick, sickBalancers map[string]error
+	verdict             quorum.Verdict
+	facts               recoverFacts
+	way                 Way
+	why                 string
+	full                bool               // etcd has quorum but rejects writes (NOSPACE)
+	note                *state.RestoreNote // of the interrupted or latest recovery; nil if none
+	best                backup.Manifest    // of facts.backup
 	// moved means that the masters' files have other addresses than their members, so the old data cannot run again.
 	moved bool
 	// voters is the size of a moved cluster that may lose no acknowledged write, or 0.

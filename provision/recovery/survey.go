@@ -44,6 +44,7 @@ func (rc *recovery) gather() recoverFacts {
 		if here {
 			s.bare = !m.Marker.Established && !m.Data
 			s.missingFile, s.data = m.MissingFile, m.Data
+			s.sick = rc.sick[ih.Name] != nil
 			ofOldCluster := rebuilt && status != nil && status.ClusterID != rc.note.After
 			s.returned = rebuilt && m.Data && (ofOldCluster || len(listed) > 0 && !listed[layout.PeerURL(ih)])
 		}

@@ -31,6 +31,7 @@ type recoveryMaster struct {
 	// lacks, or is "".
 	bare          bool
 	missingFile   string
+	sick          bool // its kubelet or containerd cannot run
 	data          bool // it has an etcd data directory
 	abandonedData bool // that data comes from an abandoned restore
 	oldDataAside  bool // the data from before that restore is moved aside
@@ -61,6 +62,8 @@ func (s recoveryMaster) String() string {
 		return "has data of the old cluster; it cannot join with that data"
 	case s.missingFile != "":
 		return "incomplete: it has no " + s.missingFile
+	case s.sick:
+		return "its kubelet cannot start a control plane; ha-install status INVENTORY says why"
 	case s.oldDataAside:
 		return "its data was moved aside and still exists"
 	case s.abandonedData:
@@ -122,7 +125,7 @@ func (f recoverFacts) survivors() []string {
 // restartable returns the masters that can run as members with their old data.
 func (f recoverFacts) restartable() []string {
 	return f.names(func(m recoveryMaster) bool {
-		return m.intact() && (m.data && !m.abandonedData && m.damage == "" || m.oldDataAside)
+		return m.intact() && (m.answers || !m.sick) && (m.data && !m.abandonedData && m.damage == "" || m.oldDataAside)
 	})
 }
 

@@ -49,7 +49,8 @@ type InPlace struct {
 	// withFormerKeys are the encryption files of the masters that lack the backup's key.
 	withFormerKeys map[string][]byte
 
-	dns podnetwork.DNSRollout
+	dns       podnetwork.DNSRollout
+	balancers balancerFaults
 }
 
 // newInPlace verifies the backup and narrows the session to the reachable hosts.
@@ -113,7 +114,10 @@ func (r *InPlace) Begin(ctx context.Context) (err error) {
 	if err := status.RequireWholeCertificates(ctx, r.Session, r.Cluster.ControlPlanes(), away, status.ToStart|status.ToAskEtcd|status.ToAskAPI); err != nil {
 		return err
 	}
-	return r.checkAgainstCluster(ctx)
+	if err := r.checkAgainstCluster(ctx); err != nil {
+		return err
+	}
+	return r.requireSoundMasters(ctx)
 }
 
 // newNote builds the note that this run writes to the masters before it stops anything.

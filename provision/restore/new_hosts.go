@@ -3,6 +3,7 @@ package restore
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"maps"
 	"path/filepath"
@@ -15,7 +16,9 @@ import (
 	"github.com/ha-install/ha-install/provision/backup"
 	"github.com/ha-install/ha-install/provision/etcddata"
 	"github.com/ha-install/ha-install/provision/failure"
+	"github.com/ha-install/ha-install/provision/host"
 	"github.com/ha-install/ha-install/provision/inputs"
+	"github.com/ha-install/ha-install/provision/internal/spare"
 	"github.com/ha-install/ha-install/provision/layout"
 	"github.com/ha-install/ha-install/provision/node"
 	"github.com/ha-install/ha-install/provision/phase"
@@ -56,6 +59,7 @@ func probeNewHosts(ctx context.Context, s *session.Session) (bool, error) {
 // prepareNewHostsRestore verifies the backup, decrypts its keys and compares both with the
 // inventory. It changes no host.
 func prepareNewHostsRestore(ctx context.Context, s *session.Session, o Options) (r *newHostsRestore, err error) {
+	leaveOutSilent(s)
 	k, err := node.Open(ctx, s)
 	if err != nil {
 		return nil, err
@@ -93,6 +97,19 @@ func prepareNewHostsRestore(ctx context.Context, s *session.Session, o Options) 
 		}
 	}
 	return r, validateNewHostsRestore(s.Cluster, m, r.oldCluster, keys.CA, given)
+}
+
+// leaveOutSilent goes on without the workers that do not answer, and without such balancers if one is left.
+// Later only workers may fail, because the balancers are set up in a chain.
+func leaveOutSilent(s *session.Session) {
+	hasBalancer := len(s.Connected(s.Cluster.Balancers())) > 0
+	for name, why := range maps.Clone(s.Down()) {
+		ih, _ := s.Cluster.HostByName(name)
+		if (spare.Worker(ih) || hasBalancer) && !errors.As(why, new(*host.HostKeyError)) {
+			s.LeaveOut(map[string]error{name: why})
+		}
+	}
+	s.CanSpare(spare.Worker)
 }
 
 // rotationIn returns the backup's record of a rotation of the CAs. Clients have certificates of the new

@@ -16,6 +16,7 @@ import (
 	"github.com/ha-install/ha-install/provision/etcd"
 	"github.com/ha-install/ha-install/provision/gate"
 	"github.com/ha-install/ha-install/provision/internal/rejoin"
+	"github.com/ha-install/ha-install/provision/internal/spare"
 	"github.com/ha-install/ha-install/provision/kube"
 	"github.com/ha-install/ha-install/provision/kubehost"
 	"github.com/ha-install/ha-install/provision/layout"
@@ -30,14 +31,14 @@ import (
 
 // installStages lists the steps of an install, with those of the restore in between.
 func (r *newHostsRestore) installStages() []phase.Stage {
-	return afterBypass(apply.Stages(r.Kit, apply.Hooks{
+	return afterBypass(spare.WatchingVerify(r.Session, apply.Stages(r.Kit, apply.Hooks{
 		AfterMarking: r.startStages(),
 		BeforeInit:   r.seedStages(),
 		WrapInit:     r.wrapInit,
 		BeforeJoin:   r.beforeJoinStages(),
 		Last:         r.finishStages(),
 		Lacks:        r.lacks,
-	}))
+	})))
 }
 
 // startStages writes the restore note on every master, after the ownership marker. The note

@@ -9,6 +9,7 @@ import (
 	"github.com/ha-install/ha-install/inventory"
 	"github.com/ha-install/ha-install/provision/failure"
 	"github.com/ha-install/ha-install/provision/internal/fetch"
+	"github.com/ha-install/ha-install/provision/internal/spare"
 	"github.com/ha-install/ha-install/provision/internal/unlisted"
 	"github.com/ha-install/ha-install/provision/kube"
 	"github.com/ha-install/ha-install/provision/node"
@@ -58,12 +59,12 @@ func (r *InPlace) nodeWarnings() (all []string) {
 
 // repairMaster gives a master that joined after the backup its role, which the next gates wait for.
 func (r *InPlace) repairMaster(ih inventory.Host) phase.Phase {
-	return afterAPIStart(node.RepairRole(r.Session, r.FullCluster, ih))
+	return afterAPIStart(r.withoutDeadWebhooks(node.RepairRole(r.Session, r.FullCluster, ih)))
 }
 
 // repairNetwork connects a Node that joined or registered after the backup to the pod network.
 func (r *InPlace) repairNetwork(ih inventory.Host) phase.Phase {
-	p := afterAPIStart(podnetwork.Repair(r.Session, ih))
+	p := afterAPIStart(spare.DespiteWebhooks(r.Session, podnetwork.Repair(r.Session, ih)))
 	p.After = append(p.After, "restart-kubelet") // a worker does not wait for the phases of masters
 	return p
 }
@@ -104,6 +105,9 @@ func (r *InPlace) verifyPods() phase.Phase {
 		}
 		return work(ctx)
 	}
+	p.Gate = r.ifEndpoint(p.Gate...)
+	p = spare.Watching(r.Session, p)
+	p.Gate = append(p.Gate, phase.Check{Name: "the balancers", Run: func(context.Context) error { return r.balancers.report(r.Verb) }})
 	return p
 }
 
@@ -119,7 +123,8 @@ func (r *InPlace) renewNetwork() (stages []phase.Stage) {
 		}
 	}
 	for _, p := range append(pins, podnetwork.AfterRestore(r.Session)...) {
-		stages = append(stages, phase.One(afterAPIStart(p)))
+		p.Gate = r.ifEndpoint(p.Gate...)
+		stages = append(stages, r.served(p))
 	}
 	return stages
 }

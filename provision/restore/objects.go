@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io/fs"
 	"reflect"
+	"slices"
 
 	"github.com/aymanbagabas/go-udiff"
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
@@ -18,6 +19,8 @@ import (
 	"github.com/ha-install/ha-install/provision/failure"
 	"github.com/ha-install/ha-install/provision/host"
 	"github.com/ha-install/ha-install/provision/internal/dependents"
+	"github.com/ha-install/ha-install/provision/internal/hostio"
+	"github.com/ha-install/ha-install/provision/layout"
 	"github.com/ha-install/ha-install/provision/objects"
 	"github.com/ha-install/ha-install/provision/phase"
 	"github.com/ha-install/ha-install/provision/session"
@@ -52,14 +55,29 @@ type objectWrite struct {
 	replaces *unstructured.Unstructured // nil if the object is missing
 }
 
-// Objects creates those objects of a backup that the cluster lacks. It deletes nothing, and needs only the masters.
+// Objects creates those objects of a backup that the cluster lacks. It deletes nothing, and needs only one
+// master with a working API server.
 func Objects(o ObjectOptions) session.Workflow {
-	return session.Workflow{Verb: "restore objects", Open: func(_ context.Context, s *session.Session) (session.Job, error) {
-		masters := s.Only(func(ih inventory.Host) bool { return ih.Role == inventory.RoleControlPlane })
+	anyHost := func(inventory.Host) bool { return true }
+	return session.Workflow{Verb: "restore objects", CanSpare: anyHost, Open: func(ctx context.Context, s *session.Session) (session.Job, error) {
+		masters, err := markedMasters(ctx, s)
 		r := &objectRestore{ObjectOptions: o}
-		begin := func(ctx context.Context) error { return r.begin(ctx, s) }
-		return session.Job{Hosts: masters, Begin: begin, Stages: r.stages}, s.RequireMasters()
+		begin := func(ctx context.Context) error { return r.begin(ctx, masters) }
+		return session.Job{Hosts: masters, Begin: begin, Stages: r.stages, KeepsMasters: func() bool { return true }}, err
 	}}
+}
+
+// markedMasters returns the masters that answer, without the bare ones if there are others.
+func markedMasters(ctx context.Context, s *session.Session) (*session.Session, error) {
+	up := s.Connected(s.Cluster.ControlPlanes())
+	if err := s.RequireMasters(); len(up) == 0 || errors.As(err, new(*host.HostKeyError)) {
+		return nil, err
+	}
+	names, _ := s.Where(ctx, up, hostio.Has(layout.MarkerFile)) // one that cannot say is of no use
+	if len(names) == 0 {
+		names = inventory.HostNames(up)
+	}
+	return s.Only(func(ih inventory.Host) bool { return slices.Contains(names, ih.Name) }), nil
 }
 
 func (r *objectRestore) stages() []phase.Stage {

@@ -9,6 +9,7 @@ import (
 	"sigs.k8s.io/yaml"
 
 	"github.com/ha-install/ha-install/provision/objects"
+	"github.com/ha-install/ha-install/provision/recovery"
 	"github.com/ha-install/ha-install/provision/restore"
 	"github.com/ha-install/ha-install/test/clusters"
 	"github.com/ha-install/ha-install/test/fakeclock"
@@ -70,6 +71,35 @@ func TestObjectsThatExist(t *testing.T) {
 				tea, _, _ := unstructured.NestedString(w.API.Get("configmaps", "shop", "prices"), "data", "tea")
 				if restored := w.API.Get("secrets", "shop", "login") != nil; tea != row.tea || !strings.Contains(fmt.Sprint(said, err), row.tells) || restored != (err == nil) {
 					t.Errorf("tea is %s, the Secret is back: %t, said %q, %v", tea, restored, said, err)
+				}
+			})
+		})
+	}
+}
+
+func TestObjectsNeedOneAPIServer(t *testing.T) {
+	t.Parallel()
+	c, start := scenario.WithoutCA(clusters.Prod()), scenario.InstalledState(t, clusters.Prod(), clusters.Prod())
+	for name, happens := range map[string]func(*testing.T, *sim.World){
+		"the first master and a worker are off": func(_ *testing.T, w *sim.World) { scenario.Destroy(w, []string{"cp-1", "w-1"}) },
+		"a master has a read-only disk":         func(_ *testing.T, w *sim.World) { w.Host("cp-2").ReadOnly = true },
+		"a master is bare":                      func(_ *testing.T, w *sim.World) { scenario.Destroy(w, []string{"cp-1"}); w.Wipe(c, "cp-1") },
+		"after a recovery without two masters": func(t *testing.T, w *sim.World) {
+			lost := []string{"cp-2", "cp-3"}
+			w.MayLoseQuorum = true
+			scenario.Destroy(w, lost)
+			if _, _, err := scenario.RunWorkflow(t.Context(), w, c, recovery.Workflow(recovery.Options{Lost: lost, Backup: scenario.BackupsIn(w)}), nil); err != nil {
+				t.Fatal(err)
+			}
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			fakeclock.Run(t, func(t *testing.T) {
+				w := start.World(t, c)
+				happens(t, w)
+				_, _, err := scenario.RunWorkflow(t.Context(), w, c, restore.Objects(restore.ObjectOptions{Set: shop(t), Backup: "b"}), nil)
+				if w.API.Get("secrets", "shop", "login") == nil || err != nil && !w.Host("cp-2").ReadOnly {
+					t.Errorf("the Secret is not back, or the run has failed: %v", err)
 				}
 			})
 		})

@@ -14,6 +14,7 @@ import (
 	"github.com/ha-install/ha-install/provision/failure"
 	"github.com/ha-install/ha-install/provision/gate"
 	"github.com/ha-install/ha-install/provision/inputs"
+	"github.com/ha-install/ha-install/provision/internal/spare"
 	"github.com/ha-install/ha-install/provision/kube"
 	"github.com/ha-install/ha-install/provision/layout"
 	"github.com/ha-install/ha-install/provision/phase"
@@ -52,37 +53,43 @@ func (r *InPlace) endpointMoves() bool {
 	return r.EndpointChange() != nil && r.EndpointChange().Stage == state.EndpointMoving
 }
 
-// readmit leaves the drains to such a change if its balancers cannot all be asked.
+// readmit leaves the drains to such a change if its balancers cannot all be asked. Those on a sick
+// balancer end by themselves.
 func (r *InPlace) readmit() phase.Phase {
 	p := balancer.ReadmitAll(r.Session)
-	if noneDrained := p.Done; r.endpointMoves() {
-		p.Done = func(ctx context.Context) (bool, error) {
-			done, err := noneDrained(ctx)
-			return done || err != nil, ctx.Err()
+	noneDrained := p.Done
+	p.Done = func(ctx context.Context) (bool, error) {
+		done, err := noneDrained(ctx)
+		if err != nil && (r.endpointMoves() || r.balancers.some) {
+			return true, ctx.Err()
 		}
+		return done, err
 	}
 	return p
 }
 
-// verifyRestored runs apply's final checks. If a master was lost since the restore started,
-// it checks only the remaining hosts.
+// verifyRestored runs apply's final checks on the hosts that remain by then.
 func (r *InPlace) verifyRestored() phase.Phase {
-	p := controlplane.Verify(r.Kit)
-	moving := r.endpointMoves()
-	if r.PartialResume == nil && !moving {
-		return p
+	return spare.WatchingGate(r.Session, controlplane.Verify(r.Kit), r.finalChecks)
+}
+
+// finalChecks cannot ask for the VIP's holder or for every backend once a balancer or a master is missing.
+func (r *InPlace) finalChecks() []phase.Check {
+	masters := r.Remaining(r.Cluster.ControlPlanes())
+	whole := r.PartialResume == nil && len(masters) == len(r.Cluster.ControlPlanes())
+	balanced := !r.endpointMoves() && !r.balancers.some && !r.balancers.noEndpoint
+	if whole && balanced {
+		return controlplane.Verify(r.Kit).Gate
 	}
-	p.Gate = []phase.Check{gate.QuorumWith(r.Session, r.WantedHealth())}
-	for _, ih := range r.Cluster.ControlPlanes() {
-		if p.Gate = append(p.Gate, gate.ComponentsHealthy(r.Session, ih)); !moving {
-			p.Gate = append(p.Gate, balancer.BackendUp(r.Session, ih))
+	checks := []phase.Check{gate.QuorumWith(r.Session, r.WantedHealth())}
+	for _, ih := range masters {
+		checks = append(checks, gate.ComponentsHealthy(r.Session, ih))
+		if balanced {
+			checks = append(checks, balancer.BackendUp(r.Session, ih))
 		}
 	}
-	p.Gate = append(p.Gate, gate.LeadersElected(r.Session))
-	for _, ih := range r.Cluster.Nodes() {
-		p.Gate = append(p.Gate, gate.NodeReady(r.Session, ih))
-	}
-	return p
+	checks = append(checks, gate.LeadersElected(r.Session))
+	return append(checks, r.ifEndpoint(gate.NodesReady(r.Session))...)
 }
 
 // tryControllers creates, scales and deletes a Deployment, because controllers may still
@@ -92,12 +99,15 @@ func (r *InPlace) tryControllers() phase.Phase {
 		Name: "try-controllers",
 		Do: r.WithAPI(func(ctx context.Context, client *kube.Client) error {
 			image, _ := inputs.ProbeImage(r.Session) // a restore must work without it
+			if r.balancers.noEndpoint {
+				return nil
+			}
 			if image == "" {
 				phase.Tell(ctx, "the test pods were only scheduled, not started: no bundle with a probe image is available")
 			} else if errors.As(r.networkOfBackup(ctx), new(*failure.ConflictError)) { // the last step reports it
 				image = ""
 			}
-			return client.TryControllers(ctx, image, inventory.HostNames(r.Cluster.Nodes()), phase.Sayer(ctx), phase.Teller(ctx))
+			return client.TryControllers(ctx, image, inventory.HostNames(r.Remaining(r.Cluster.Nodes())), phase.Sayer(ctx), phase.Teller(ctx))
 		}),
 		Explain: phase.Explains(phase.Change{
 			Kind: phase.ChangeObject, Name: "a Deployment in a namespace of its own",

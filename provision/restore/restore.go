@@ -4,9 +4,11 @@ import (
 	"context"
 	"slices"
 
-	"github.com/ha-install/ha-install/provision/balancer"
+	"github.com/ha-install/ha-install/inventory"
 	"github.com/ha-install/ha-install/provision/controlplane"
+	"github.com/ha-install/ha-install/provision/cordon"
 	"github.com/ha-install/ha-install/provision/internal/repoint"
+	"github.com/ha-install/ha-install/provision/internal/spare"
 	"github.com/ha-install/ha-install/provision/node"
 	"github.com/ha-install/ha-install/provision/phase"
 	"github.com/ha-install/ha-install/provision/session"
@@ -16,9 +18,10 @@ import (
 // restores to them as new hosts. Otherwise it stops etcd on every master and rebuilds it
 // from the snapshot, as a cluster that no old member can join. It needs every master.
 // Running it again with the same backup resumes an interrupted run. A backup that is
-// already restored is skipped unless o.Again is set.
+// already restored is skipped unless o.Again is set. It finishes without the hosts that fail, and
+// names them in its error; of the masters, only a minority that already has the new data may fail.
 func Workflow(o Options) session.Workflow {
-	return session.Workflow{Verb: "restore", DuringRestore: true, Open: func(ctx context.Context, s *session.Session) (session.Job, error) {
+	return session.Workflow{Verb: "restore", DuringRestore: true, CanSpare: spare.NotMaster, Open: func(ctx context.Context, s *session.Session) (session.Job, error) {
 		bare, err := probeNewHosts(ctx, s)
 		if err != nil {
 			return session.Job{}, err
@@ -49,7 +52,7 @@ func (r *InPlace) Stages() []phase.Stage {
 		before = r.BeforeStop(r)
 	}
 	if r.PartialResume == nil { // else the interrupted run has done it, and the absent masters are members
-		before = append(before, balancer.UpdateLocal(r.Kit)...)
+		before = append(before, r.updateLocalBalancers()...)
 	}
 	return slices.Concat([]phase.Stage{
 		phase.One(r.backupCurrentData()),
@@ -61,24 +64,27 @@ func (r *InPlace) Stages() []phase.Stage {
 	}, before, []phase.Stage{
 		phase.InParallel(masters, r.Stop),
 		phase.InParallel(masters, r.SwapData),
-		phase.InParallel(masters, r.StartEtcd),
-		phase.One(r.VerifyNewQuorum()),
-		phase.One(r.ReclaimSpace()),
-		phase.One(r.VerifyWrites()),
-		phase.InParallel(masters, r.StartAPI),
+		phase.InParallel(masters, r.startEtcd),
+		phase.One(spare.Watching(r.Session, r.VerifyNewQuorum())),
+		phase.One(spare.Watching(r.Session, r.ReclaimSpace())),
+		phase.One(spare.Watching(r.Session, r.VerifyWrites())),
+		phase.InParallel(masters, func(ih inventory.Host) phase.Phase { return r.unlessSick(ih, r.StartAPI(ih)) }),
 	}, r.kubeletAccessStages(), []phase.Stage{
-		phase.One(afterAPIStart(r.ClearLeaderLeases())),
-		phase.One(afterAPIStart(repoint.Restored(r.Session))),
+		phase.One(afterAPIStart(spare.DespiteWebhooks(r.Session, r.ClearLeaderLeases()))),
+		phase.One(afterAPIStart(spare.DespiteWebhooks(r.Session, repoint.Restored(r.Session)))),
 		phase.InParallel(masters, r.repairMaster), // it must have its taints before a scheduler runs
-		phase.InParallel(masters, r.StartControllers),
-		phase.InParallel(r.Cluster.Workers(), r.RestartKubelet),
-		phase.One(afterAPIStart(r.readmit())),
+		phase.InParallel(masters, func(ih inventory.Host) phase.Phase { return r.unlessSick(ih, r.StartControllers(ih)) }),
+		phase.InParallel(r.Cluster.Workers(), r.restartKubelet),
+		phase.One(r.checkBalancers()),
+		r.served(r.markMissed()),
+		phase.One(afterAPIStart(cordon.LiftStale(r.Session))),
+		phase.One(afterAPIStart(spare.Watching(r.Session, r.readmit()))),
 		phase.InParallel(r.Cluster.Nodes(), r.repairNetwork),
 	}, r.renewNetwork(), []phase.Stage{
-		phase.One(afterAPIStart(controlplane.StoreClusterStateExisting(r.Session))),
-		phase.One(afterAPIStart(node.DeleteLeftoverTokens(r.Session))),
-		phase.One(afterAPIStart(r.dns.Begin(r.Session))), // the backup may be older than the DaemonSet
-		phase.One(r.thenEndBypass(r.tryControllers())),
+		r.served(controlplane.StoreClusterStateExisting(r.Session)),
+		r.served(node.DeleteLeftoverTokens(r.Session)),
+		r.served(r.dns.Begin(r.Session)), // the backup may be older than the DaemonSet
+		phase.One(r.thenEndBypass(spare.Watching(r.Session, r.withoutDeadWebhooks(r.tryControllers())))),
 		phase.One(r.verifyRestored()),
 		phase.InParallel(masters, r.Finish),
 		phase.One(r.report()),

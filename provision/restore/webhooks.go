@@ -118,6 +118,15 @@ func (r *newHostsRestore) endBypassStages() []phase.Stage {
 	})}
 }
 
+// withoutDeadWebhooks is for a step that waits for what a kubelet or a controller writes.
+func (r *InPlace) withoutDeadWebhooks(p phase.Phase) phase.Phase {
+	do := p.Do
+	p.Do = r.WithAPI(func(ctx context.Context, client *kube.Client) error {
+		return admission.WithoutDeadWebhooks(ctx, client, phase.Teller(ctx), do)
+	})
+	return p
+}
+
 // thenEndBypass is for a backup that was taken before a restore to new hosts had finished, and so has our condition.
 func (r *InPlace) thenEndBypass(p phase.Phase) phase.Phase {
 	first, end := p.Do, r.WithAPI(func(ctx context.Context, client *kube.Client) error { return admission.EndAllBypasses(ctx, client) })

@@ -17,7 +17,9 @@ import (
 	"github.com/ha-install/ha-install/provision/internal/gatekeeper"
 	"github.com/ha-install/ha-install/provision/internal/handedit"
 	"github.com/ha-install/ha-install/provision/phase"
+	"github.com/ha-install/ha-install/provision/quorum"
 	"github.com/ha-install/ha-install/provision/session"
+	"github.com/ha-install/ha-install/templates"
 	"github.com/ha-install/ha-install/templates/timing"
 )
 
@@ -59,7 +61,9 @@ func (c *evaluation) declaration() {
 			continue
 		}
 		for _, g := range certain(h.gaps, c.st.found) {
-			hosts[g.String()] = append(hosts[g.String()], h.Name)
+			if !c.keepsMastersOut(g) {
+				hosts[g.String()] = append(hosts[g.String()], h.Name)
+			}
 		}
 		for _, text := range c.undoneByUpgrade(h.edits) {
 			hosts[text] = append(hosts[text], h.Name)
@@ -75,6 +79,18 @@ func (c *evaluation) declaration() {
 			c.warn("%s: %s", name, text)
 		}
 	}
+}
+
+// keepsMastersOut reports whether a balancer's file may differ on purpose: recover writes it without the
+// masters that are no members, and the run that joins them writes it again.
+func (c *evaluation) keepsMastersOut(g declared.Gap) bool {
+	if !g.Edited || g.Name != templates.HAProxyConfigPath && g.Name != templates.KeepalivedPath {
+		return false
+	}
+	return slices.ContainsFunc(c.st.Hosts, func(h HostStatus) bool {
+		m, _ := c.st.member(h.Name)
+		return h.Role == inventory.RoleControlPlane && m.Role == quorum.NoRole
+	})
 }
 
 // unloadedCertificates returns a master's controllers that are older than their kubeconfig, as after

@@ -15,6 +15,7 @@ import (
 	"github.com/ha-install/ha-install/provision/host"
 	"github.com/ha-install/ha-install/provision/internal/advice"
 	"github.com/ha-install/ha-install/provision/internal/diagnose"
+	"github.com/ha-install/ha-install/provision/internal/gatekeeper"
 	"github.com/ha-install/ha-install/provision/kubehost"
 	"github.com/ha-install/ha-install/provision/layout"
 	"github.com/ha-install/ha-install/provision/quorum"
@@ -50,11 +51,17 @@ func (d hostDiagnosis) causes() []Cause {
 	if d.h.APIServer != OK && d.missedRollback() {
 		return []Cause{d.cause("rollback-missed", "it was away when an interrupted "+d.h.files.Note.Verb+" was rolled back").fixedBy(recoverCommand)}
 	}
+	if slices.Contains(d.st.found.StrayHolds, d.h.Name) && len(d.st.Running) == 0 {
+		return []Cause{d.cause("not-installed", "a repair has stopped it, and then finished without it").fixedBy(applyCommand)}
+	}
 	if was := d.h.nodeFacts.otherAddress; was != "" {
 		if d.h.files.NoNode && d.h.Role == inventory.RoleWorker { // it has no files that could move
 			return []Cause{d.cause("not-installed", "it has lost its files, and its Node still has the address "+was).fixedBy(applyCommand)}
 		}
-		return []Cause{d.cause(string(diagnose.AddressGone), "its Node has the address "+was+", and the inventory says "+d.h.address).fixedBy(addressesCommand)}
+		// Only a kubelet that runs can report a new address.
+		if d.h.Kubelet == OK || d.h.Role != inventory.RoleWorker || d.st.found.Has(gatekeeper.AddressChange) {
+			return []Cause{d.cause(string(diagnose.AddressGone), "its Node has the address "+was+", and the inventory says "+d.h.address).fixedBy(addressesCommand)}
+		}
 	}
 	if d.h.forbidsTunnels() {
 		return []Cause{d.tunnelsForbidden()}

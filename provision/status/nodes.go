@@ -27,6 +27,7 @@ const controlPlaneRole = "node-role.kubernetes.io/control-plane" // the key of t
 // nodeFacts is what a Node says beyond being ready.
 type nodeFacts struct {
 	lacksRole, lacksTaint, lacksNetwork, cordoned bool
+	missedRestore                                 bool
 	otherAddress                                  string // its internal address, if that is not the inventory's
 }
 
@@ -57,10 +58,11 @@ func compareNodes(st *Status, c *inventory.Cluster, nodes []corev1.Node) {
 			}
 		}
 		h.nodeFacts = nodeFacts{
-			lacksRole:    ih.Role == inventory.RoleControlPlane && !kube.IsControlPlane(n),
-			lacksTaint:   wantsControlPlaneTaint(c, ih) && !slices.ContainsFunc(n.Spec.Taints, func(t corev1.Taint) bool { return t.Key == controlPlaneRole }),
-			lacksNetwork: kube.LacksNetwork(n) && c.Spec.Network.CNI.Managed(),
-			cordoned:     n.Spec.Unschedulable,
+			lacksRole:     ih.Role == inventory.RoleControlPlane && !kube.IsControlPlane(n),
+			lacksTaint:    wantsControlPlaneTaint(c, ih) && !slices.ContainsFunc(n.Spec.Taints, func(t corev1.Taint) bool { return t.Key == controlPlaneRole }),
+			lacksNetwork:  kube.LacksNetwork(n) && c.Spec.Network.CNI.Managed(),
+			cordoned:      n.Spec.Unschedulable,
+			missedRestore: node.MissedRestore(n),
 		}
 		if !h.nodeIPIsSet && kubeletflags.NodeAddress(ih) == ih.IP() && !c.IsAdopted() { // an adopted kubelet may choose its own
 			h.nodeFacts.otherAddress = otherAddress(n, ih)
@@ -113,6 +115,9 @@ func (c *evaluation) node(h HostStatus) {
 	}
 	if was := h.nodeFacts.otherAddress; was != "" {
 		c.problem("%s: node: it has the address %s, and the inventory says %s", h.Name, was, h.address)
+	}
+	if h.nodeFacts.missedRestore {
+		c.warn("%s: its kubelet has missed a restore, and may act on the data from before; to restart it, run ha-install apply INVENTORY", h.Name)
 	}
 	if h.nodeFacts.cordoned && len(c.st.Running) == 0 && !c.st.found.Has(gatekeeper.Shutdown) && !slices.Contains(c.st.cordons.stale, h.Name) {
 		c.warn("%s: node: it is cordoned, and gets no new pods; if that is not meant, run kubectl uncordon %s", h.Name, h.Name)

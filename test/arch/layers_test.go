@@ -32,7 +32,7 @@ var layers = []string{
 	"provision/internal/rejoin provision/internal/hold",
 	"controlplane podnetwork kubeletcert",
 	"addons balancer provision/internal/rehearse",
-	"node cordon",
+	"node cordon provision/internal/spare",
 	"gate provision/internal/repoint provision/internal/daemons provision/internal/safeguard",
 	"endpoint inputs provision/internal/fetch",
 	"session",

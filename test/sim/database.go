@@ -8,6 +8,7 @@ import (
 	"encoding/json"
 	"slices"
 	"strings"
+	"time"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"golang.org/x/crypto/nacl/secretbox"
@@ -24,6 +25,13 @@ import (
 
 // HashKV hashes the same records that a snapshot holds.
 func (s *etcdServer) HashKV(ctx context.Context, q *pb.HashKVRequest) (r *pb.HashKVResponse, err error) {
+	if takes := s.h.HashTakes; takes > 0 {
+		select {
+		case <-time.After(takes):
+		case <-ctx.Done():
+			return nil, ctx.Err()
+		}
+	}
 	err = s.with(ctx, "hash", false, false, func(head *pb.ResponseHeader, _ *member) error {
 		upTo := max(s.h.w.etcd.revision, 1)
 		if q.Revision != 0 {

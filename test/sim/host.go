@@ -78,6 +78,7 @@ type Host struct {
 	BacksOff bool
 	// ReadOnly makes every write fail, as a broken disk does.
 	ReadOnly bool
+	Disk
 	// EtcdDown keeps etcd from starting.
 	EtcdDown bool
 	// DpkgLocked is the number of dpkg calls that find its lock taken.

@@ -116,7 +116,7 @@ func (h *Host) bootID() string {
 func (w *World) WaitForHosts() {
 	w.mu.Lock()
 	for _, h := range w.hosts {
-		h.ReadOnly = false
+		h.ReadOnly = h.StaysReadOnly
 	}
 	w.mu.Unlock()
 	for {

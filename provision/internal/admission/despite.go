@@ -72,30 +72,51 @@ func writeBypassing(ctx context.Context, client *kube.Client, write func(context
 			tries[name]++
 			switch tries[name] {
 			case 1:
-				phase.Tell(ctx, "the webhook "+name+" does not answer, and would block the repair; it is bypassed for this step")
+				phase.Tell(ctx, bypassNotice(name))
 			case triesPerWebhook:
 				return err
 			}
 		}
-		own := []string{metav1.NamespaceSystem, kube.NodeLeases}
-		if failed := addCondition(ctx, client, forRepair, own, func(h hook) bool { return slices.Contains(dead, h.name) }); failed != nil {
-			return errors.Join(err, fmt.Errorf("bypassing the webhook: %w", failed))
-		}
-		if !phase.Pause(ctx, bypassPoll) {
-			return err
+		if failed := bypass(ctx, client, dead); failed != nil {
+			return errors.Join(err, failed)
 		}
 	}
+}
+
+func bypassNotice(webhook string) string {
+	return "the webhook " + webhook + " does not answer, and would block the repair; it is bypassed for this step"
+}
+
+// bypass also gives the API servers a moment to see it.
+func bypass(ctx context.Context, client *kube.Client, webhooks []string) error {
+	own := []string{metav1.NamespaceSystem, kube.NodeLeases}
+	if err := addCondition(ctx, client, forRepair, own, func(h hook) bool { return slices.Contains(webhooks, h.name) }); err != nil {
+		return fmt.Errorf("bypassing the webhook: %w", err)
+	}
+	phase.Pause(ctx, bypassPoll)
+	return ctx.Err()
 }
 
 // failedCall matches the API server's ErrCallingWebhook. A tool such as kubectl may escape its quotes.
 var failedCall = regexp.MustCompile(`failed calling webhook \\?"([^"\\]+)`)
 
+// Unanswered reports whether the API server has rejected a request because it could not call a webhook.
+func Unanswered(err error) bool { return len(unanswered(err)) > 0 }
+
+func unanswered(err error) (webhooks []string) {
+	if err == nil {
+		return nil
+	}
+	for _, match := range failedCall.FindAllStringSubmatch(err.Error(), -1) {
+		webhooks = append(webhooks, match[1])
+	}
+	return webhooks
+}
+
 // deadBehind names the webhooks that may have caused a write's error. One that hangs is not named in
 // the error, because the request times out first.
-func deadBehind(ctx context.Context, client *kube.Client, err error) (names []string) {
-	for _, match := range failedCall.FindAllStringSubmatch(err.Error(), -1) {
-		names = append(names, match[1])
-	}
+func deadBehind(ctx context.Context, client *kube.Client, err error) []string {
+	names := unanswered(err)
 	if apierrors.IsTimeout(err) || errors.Is(err, context.DeadlineExceeded) {
 		dead, _ := DeadWebhooks(ctx, client) // if they cannot be listed, the write's own error stands
 		for _, w := range dead {

@@ -41,6 +41,8 @@ type Found struct {
 	Absences    []Absence
 	// LastShutdown is the most recent one, whether it was started or not.
 	LastShutdown ShutdownRecord
+	// StrayHolds are the hosts whose daemons are held although no record says so.
+	StrayHolds []string
 }
 
 // Has reports whether the cluster is in a state.
@@ -89,6 +91,7 @@ func Find(c *inventory.Cluster, r Reading, without ...inventory.Host) Found {
 		f.maintenance()
 		f.shutdown()
 		f.addresses()
+		f.strayHolds()
 		f.compare()
 		f.overtakenByReset()
 	} else if f.Note == nil {

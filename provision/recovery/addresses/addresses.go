@@ -15,9 +15,11 @@ import (
 	"github.com/ha-install/ha-install/provision/apply"
 	"github.com/ha-install/ha-install/provision/balancer"
 	"github.com/ha-install/ha-install/provision/failure"
+	"github.com/ha-install/ha-install/provision/gate"
 	"github.com/ha-install/ha-install/provision/internal/gatekeeper"
 	"github.com/ha-install/ha-install/provision/internal/hold"
 	"github.com/ha-install/ha-install/provision/internal/repoint"
+	"github.com/ha-install/ha-install/provision/internal/spare"
 	"github.com/ha-install/ha-install/provision/node"
 	"github.com/ha-install/ha-install/provision/phase"
 	"github.com/ha-install/ha-install/provision/quorum"
@@ -38,16 +40,37 @@ type change struct {
 	Options
 	whole    *session.Session // before any host was left out
 	hosts    map[string]movedHost
-	stranded []quorum.Member // of masters that have moved but are left out, so they stay at their old addresses
-	rebuild  *session.Job    // nil while quorum holds
+	stranded []quorum.Member  // of masters that have moved but are left out, so they stay at their old addresses
+	sick     map[string]error // the workers and balancers whose daemons could not run when the run began
+	rebuild  *session.Job     // nil while quorum holds
 }
 
-// Workflow resumes an interrupted run. A later run catches up the hosts that did not answer.
+// Workflow resumes an interrupted run. A later run catches up the hosts that did not answer. It
+// finishes without the workers and balancers that are sick, and names them in its error.
 func Workflow(o Options) session.Workflow {
-	return session.Workflow{Verb: "migrate addresses", Includes: func(inventory.Host) bool { return true }, Open: func(_ context.Context, s *session.Session) (session.Job, error) {
+	open := func(_ context.Context, s *session.Session) (session.Job, error) {
 		c := &change{Kit: &node.Kit{Session: s}, Options: o}
-		return session.Job{Begin: c.survey, Safe: c.mayChangeEndpoint, Stages: c.stages, Then: c.finish, Preview: c.preview}, c.goOnWithoutSilent()
-	}}
+		return session.Job{Begin: c.survey, Safe: c.mayChangeEndpoint, Stages: c.stagesApart, Then: c.finish, Preview: c.preview}, c.goOnWithoutSilent()
+	}
+	return session.Workflow{Verb: "migrate addresses", Includes: func(inventory.Host) bool { return true }, CanSpare: spare.NotMaster, Open: open}
+}
+
+// stagesApart lets a sick host fail alone, and at once.
+func (c *change) stagesApart() []phase.Stage {
+	stages := c.stages()
+	for _, stage := range stages {
+		for i, p := range stage.Phases {
+			if ih, _ := c.Cluster.HostByName(p.Host); ih.Role == inventory.RoleLoadBalancer && c.sick[ih.Name] != nil {
+				stage.Phases[i] = gate.UnlessSick(c.Session, ih, p)
+			}
+		}
+	}
+	return spare.Apart(c.sick, stages...)
+}
+
+// canSpare is false for a sound host that still serves at its old address. If its move harms it, the next would follow.
+func (c *change) canSpare(ih inventory.Host) bool {
+	return !isMaster(ih) && (c.sick[ih.Name] != nil || !c.hosts[ih.Name].serves() || c.rebuild != nil)
 }
 
 func (c *change) stages() []phase.Stage {
@@ -137,7 +160,8 @@ func (c *change) applyRest(ctx context.Context, run *phase.Runner) error {
 	if err != nil {
 		return err
 	}
-	return run.Run(ctx, rest)
+	c.CanSpare(spare.Worker)
+	return spare.RunApply(ctx, c.Session, run, rest)
 }
 
 // tidy follows the return of the API.
@@ -151,10 +175,10 @@ func (c *change) tidy() (stages []phase.Stage) {
 	if c.ownsNames() {
 		names := repoint.ConfigMaps(c.Session, c.Endpoint())
 		names.After = []string{"record"}
-		stages = append(stages, phase.One(names), phase.InParallel(c.Cluster.ControlPlanes(), c.documents))
+		stages = append(stages, phase.One(spare.DespiteWebhooks(c.Session, names)), phase.InParallel(c.Cluster.ControlPlanes(), c.documents))
 	}
 	// The record goes before the last proof. It would keep apply from repairing a broken pod network.
-	return append(stages, phase.Chain(c.forget(), c.verifyPods(c.Session), c.report()))
+	return append(stages, phase.Chain(c.forget(), spare.Watching(c.Session, c.verifyPods(c.Session)), c.report()))
 }
 
 func (c *change) preview(ctx context.Context) (stages []phase.Stage, err error) {

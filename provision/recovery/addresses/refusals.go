@@ -23,6 +23,7 @@ import (
 	"github.com/ha-install/ha-install/provision/internal/applied"
 	"github.com/ha-install/ha-install/provision/internal/gatekeeper"
 	"github.com/ha-install/ha-install/provision/internal/hostio"
+	"github.com/ha-install/ha-install/provision/internal/spare"
 	"github.com/ha-install/ha-install/provision/kube"
 	"github.com/ha-install/ha-install/provision/layout"
 	"github.com/ha-install/ha-install/provision/node"
@@ -151,8 +152,29 @@ func (c *change) requireTurns(v quorum.Verdict) error {
 	return nil
 }
 
+// requireBalancersStoppable refuses to go on beside a balancer that answers but has failed already, as with a read-only disk.
+func (c *change) requireBalancersStoppable() error {
+	for _, ih := range c.Cluster.Balancers() {
+		if slices.Contains(c.SickHosts(), ih.Name) {
+			return &failure.ConflictError{
+				What: fmt.Sprintf("the balancer %s cannot be changed: %v", ih.Name, c.LeftOut()[ih.Name]),
+				Why:  "its keepalived would miss the new addresses, and hold the VIP beside the others",
+				Run:  "repair that, then the same command again. Or power off " + ih.Name + " instead, and name it in --lost",
+			}
+		}
+	}
+	return nil
+}
+
 // preflight asks only whether the new network suits the cluster. The other checks expect the old addresses.
 func (c *change) preflight() phase.Phase {
 	checks := []string{preflight.CheckVIPSubnet, preflight.CheckNetworkOverlap, preflight.CheckEndpointName, preflight.CheckMachineID, preflight.CheckClock}
-	return node.PreflightOnly(c.Kit, func(f preflight.Finding) bool { return slices.Contains(checks, f.Check) })
+	p := node.PreflightOnly(c.Kit, func(f preflight.Finding) bool { return slices.Contains(checks, f.Check) })
+	judge := p.Gate[0].Run
+	p.Gate[0].Run = func(ctx context.Context) error {
+		c.CanSpare(spare.Worker) // a finding on a balancer is about the VIP, which all need
+		defer c.CanSpare(c.canSpare)
+		return judge(ctx)
+	}
+	return p
 }

@@ -14,11 +14,13 @@ import (
 	"github.com/ha-install/ha-install/inventory"
 	"github.com/ha-install/ha-install/provision/balancer"
 	"github.com/ha-install/ha-install/provision/etcd"
+	"github.com/ha-install/ha-install/provision/gate"
 	"github.com/ha-install/ha-install/provision/internal/gatekeeper"
 	"github.com/ha-install/ha-install/provision/internal/hold"
 	"github.com/ha-install/ha-install/provision/internal/kubeletflags"
 	"github.com/ha-install/ha-install/provision/internal/rejoin"
 	"github.com/ha-install/ha-install/provision/internal/repoint"
+	"github.com/ha-install/ha-install/provision/internal/spare"
 	"github.com/ha-install/ha-install/provision/internal/workload"
 	"github.com/ha-install/ha-install/provision/kube"
 	"github.com/ha-install/ha-install/provision/layout"
@@ -102,7 +104,7 @@ func (c *change) balancers(k *node.Kit, stopped []inventory.Host) phase.Stage {
 			running = append(running, update.Phases[i])
 		}
 	}
-	if len(held) == 0 {
+	if len(held) == 0 && k.Cluster.BalancesLocally() { // others go in turn, and one that is left out must not end the turns
 		return update
 	}
 	return phase.Chain(slices.Concat(running, held, last)...)
@@ -113,7 +115,15 @@ func prove(k *node.Kit, ih inventory.Host) phase.Phase {
 	if k.Cluster.Balances(ih) {
 		p.Gate = append(p.Gate, balancer.OneVIPHolder(k))
 	}
-	return p
+	return unlessSick(k, ih, p)
+}
+
+// unlessSick leaves the masters to their own gates: the run cannot do without them.
+func unlessSick(k *node.Kit, ih inventory.Host, p phase.Phase) phase.Phase {
+	if isMaster(ih) {
+		return p
+	}
+	return gate.UnlessSick(k.Session, ih, p)
 }
 
 // podNetwork restarts the cluster's own pods that use the network of these hosts. They take their address from
@@ -141,7 +151,11 @@ func podNetwork(k *node.Kit, hosts []inventory.Host) []phase.Stage {
 	for i := range pins {
 		pins[i].After, pins[i].Foresee = []string{"restart-pods"}, nil
 	}
-	return []phase.Stage{k.InParallel(nodes, nodeHasAddress), phase.Chain(slices.Concat([]phase.Phase{restart}, pins, agents)...)}
+	writes := slices.Concat([]phase.Phase{restart}, pins, agents)
+	for i, p := range writes {
+		writes[i] = spare.DespiteWebhooks(k.Session, p)
+	}
+	return []phase.Stage{k.InParallel(nodes, nodeHasAddress), phase.Chain(writes...)}
 }
 
 // verifyPods leaves the pod network to an interrupted migrate network.
@@ -167,7 +181,7 @@ func daemonsRun(s *session.Session, nodes []string) phase.Check {
 				return err
 			}
 			for _, p := range list.Items {
-				if usesHostNetwork(p, nodes) && !workload.Ready(&p) {
+				if usesHostNetwork(p, nodes) && s.LeftOut()[p.Spec.NodeName] == nil && !workload.Ready(&p) {
 					return fmt.Errorf("%s/%s on %s is not ready", p.Namespace, p.Name, p.Spec.NodeName)
 				}
 			}
@@ -189,5 +203,5 @@ func nodeHasAddress(k *node.Kit, ih inventory.Host) phase.Phase {
 		}
 		return err
 	})}
-	return phase.Phase{Name: "node", Host: ih.Name, Gate: []phase.Check{has}, GateTimeout: timing.RestartTimeout}
+	return unlessSick(k, ih, phase.Phase{Name: "node", Host: ih.Name, Gate: []phase.Check{has}, GateTimeout: timing.RestartTimeout})
 }

@@ -18,6 +18,7 @@ import (
 	"github.com/ha-install/ha-install/provision/internal/gatekeeper"
 	"github.com/ha-install/ha-install/provision/internal/hostio"
 	"github.com/ha-install/ha-install/provision/internal/rejoin"
+	"github.com/ha-install/ha-install/provision/internal/spare"
 	"github.com/ha-install/ha-install/provision/node"
 	"github.com/ha-install/ha-install/provision/phase"
 	"github.com/ha-install/ha-install/provision/quorum"
@@ -63,7 +64,7 @@ func (c *change) survey(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	c.hosts, err = session.Gather(ctx, c.Session, c.Cluster.Spec.Hosts, func(ctx context.Context, ih inventory.Host, h host.Host) (movedHost, error) {
+	c.hosts, err = session.GatherOrLeaveOut(ctx, c.Session, c.Cluster.Spec.Hosts, func(ctx context.Context, ih inventory.Host, h host.Host) (movedHost, error) {
 		return readHost(ctx, ih, h, recorded[ih.Name])
 	})
 	if err := cmp.Or(err, c.Admission().OnlyAddresses(c.FindStartingPoint(ctx))); err != nil {
@@ -80,7 +81,15 @@ func (c *change) survey(ctx context.Context) error {
 	if c.idle() {
 		return c.refuseDuringRestore()
 	}
-	return c.chooseWay(ctx)
+	if err := c.requireBalancersStoppable(); err != nil {
+		return err
+	}
+	c.sick = spare.Sick(ctx, c.Session, slices.DeleteFunc(slices.Clone(c.Cluster.Spec.Hosts), isMaster))
+	if err := c.chooseWay(ctx); err != nil {
+		return err
+	}
+	c.CanSpare(c.canSpare)
+	return nil
 }
 
 // where returns the hosts of the run that are so.
