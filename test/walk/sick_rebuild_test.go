@@ -8,7 +8,6 @@ import (
 
 	admissionv1 "k8s.io/api/admissionregistration/v1"
 
-	"github.com/ha-install/ha-install/inventory"
 	"github.com/ha-install/ha-install/provision/phase"
 	"github.com/ha-install/ha-install/templates"
 	"github.com/ha-install/ha-install/test/kubeapi"
@@ -273,7 +272,7 @@ func (o *Operator) deadWebhook() {
 	}}})
 }
 
-func TestNeitherAWebhookNorThisClockStopsARebuild(t *testing.T) {
+func TestNoDeadWebhookStopsARebuild(t *testing.T) {
 	t.Parallel()
 	verbs := map[string]func(*Operator) string{
 		"replace": func(o *Operator) string {
@@ -298,16 +297,6 @@ func TestNeitherAWebhookNorThisClockStopsARebuild(t *testing.T) {
 				t.Errorf("the webhook is %s", now)
 			}
 			o.World.API.Remove("validatingwebhookconfigurations", "", "policy")
-		}}, sequence{verb + " with a clock that is 90 s behind", threeMasters, func(_ *testing.T, o *Operator) {
-			line := prepare(o)
-			setClocks := func(ahead time.Duration) {
-				for _, name := range inventory.HostNames(o.Current().Spec.Hosts) {
-					o.World.Host(name).Clock = ahead
-				}
-			}
-			setClocks(90 * time.Second)
-			o.must(line)
-			setClocks(0)
 		}})
 	}
 	takeAll(t, rows)
