@@ -8,6 +8,8 @@ import (
 	"testing"
 
 	certutil "k8s.io/client-go/util/cert"
+
+	"github.com/ha-install/ha-install/provision/status/internal/certfiles"
 )
 
 // runOnCutFiles runs a script in a directory with whole and damaged credentials.
@@ -40,7 +42,7 @@ func TestACutFileDoesNotHideTheNextFromCertsCheck(t *testing.T) {
 		t.Fatalf("%d files, %v", len(seen.Files), err)
 	}
 	for name, found := range seen.Files {
-		if hasCertificate(found.PEM) != (name == "whole.pem") {
+		if certfiles.HasCertificate(found.PEM) != (name == "whole.pem") {
 			t.Errorf("%s:\n%s", name, found.PEM)
 		}
 	}

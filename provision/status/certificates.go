@@ -24,6 +24,7 @@ import (
 	"github.com/ha-install/ha-install/provision/layout"
 	"github.com/ha-install/ha-install/provision/phase"
 	"github.com/ha-install/ha-install/provision/session"
+	"github.com/ha-install/ha-install/provision/status/internal/certfiles"
 	"github.com/ha-install/ha-install/provision/units"
 	"github.com/ha-install/ha-install/templates/timing"
 )
@@ -111,12 +112,12 @@ func (hc *HostCertificates) read(ctx context.Context, s *session.Session, ih inv
 	if err != nil {
 		return err
 	}
-	var damaged damagedFiles
+	var damaged certfiles.Damaged
 	var damageErr error
 	var beside sync.WaitGroup
 	master := ih.Role == inventory.RoleControlPlane
 	if master {
-		beside.Go(func() { damaged, damageErr = readDamagedFiles(ctx, h) })
+		beside.Go(func() { damaged, damageErr = certfiles.ReadDamaged(ctx, h) })
 	}
 	all, bad, err := ReadCertificates(ctx, s, ih, within)
 	beside.Wait()
@@ -125,7 +126,7 @@ func (hc *HostCertificates) read(ctx context.Context, s *session.Session, ih inv
 	}
 	hc.Certificates = append(hc.Certificates, all...)
 	if master {
-		for _, d := range damaged.list(hc.has) {
+		for _, d := range listDamage(damaged, hc.has) {
 			hc.Problems, hc.damaged = append(hc.Problems, d.withRemedy()), true
 			bad = slices.DeleteFunc(bad, func(err error) bool { return strings.HasPrefix(err.Error(), d.file+":") })
 		}

@@ -2,14 +2,10 @@ package status
 
 import (
 	"cmp"
-	"crypto/x509"
 	"fmt"
-	"maps"
 	"path"
 	"slices"
 	"strings"
-
-	certutil "k8s.io/client-go/util/cert"
 
 	"github.com/ha-install/ha-install/inventory"
 	"github.com/ha-install/ha-install/provision/host"
@@ -19,6 +15,7 @@ import (
 	"github.com/ha-install/ha-install/provision/kubehost"
 	"github.com/ha-install/ha-install/provision/layout"
 	"github.com/ha-install/ha-install/provision/quorum"
+	"github.com/ha-install/ha-install/provision/status/internal/certfiles"
 )
 
 func (c *evaluation) hostCauses(role inventory.Role) (all []Cause) {
@@ -122,32 +119,11 @@ func (d hostDiagnosis) certificateCauses() (all []Cause) {
 		}
 	}
 	if d.st.hasSymptoms(d.h) { // without them the cluster may be using CAs that we do not know of
-		if file, ca := foreignCertificate(d.h.pem); file != "" {
+		if file, ca := certfiles.Foreign(d.h.pem); file != "" {
 			all = append(all, d.cause(string(diagnose.CertificateForeign), fmt.Sprintf("%s was not issued by %s", file, ca)).fixedBy(renewAllCommand))
 		}
 	}
 	return all
-}
-
-// foreignCertificate returns the first file whose certificate its CA has not signed, and that CA's file.
-func foreignCertificate(files map[string][]byte) (file, ca string) {
-	for _, file := range slices.Sorted(maps.Keys(files)) {
-		ca := kubehost.PKIDir + "/ca.crt"
-		if strings.Contains(file, "etcd") {
-			ca = kubehost.PKIDir + "/etcd/ca.crt"
-		} else if strings.Contains(file, "front-proxy") {
-			ca = kubehost.PKIDir + "/front-proxy-ca.crt"
-		}
-		chain, _ := certutil.ParseCertsPEM(files[file]) // damageCauses names a file that does not parse
-		issuers, _ := certutil.ParseCertsPEM(files[ca])
-		signed := func(issuer *x509.Certificate) bool {
-			return slices.ContainsFunc(chain, func(c *x509.Certificate) bool { return c.CheckSignatureFrom(issuer) == nil })
-		}
-		if renewable(file) && len(chain) > 0 && len(issuers) > 0 && !slices.ContainsFunc(issuers, signed) {
-			return file, ca
-		}
-	}
-	return "", ""
 }
 
 func (d hostDiagnosis) strayCauses() (all []Cause) {

@@ -18,6 +18,7 @@ import (
 	"github.com/ha-install/ha-install/provision/kube"
 	"github.com/ha-install/ha-install/provision/phase"
 	"github.com/ha-install/ha-install/provision/session"
+	"github.com/ha-install/ha-install/provision/status/internal/certfiles"
 	"github.com/ha-install/ha-install/provision/system"
 	"github.com/ha-install/ha-install/provision/units"
 )
@@ -95,7 +96,7 @@ func (c *hostChecks) files(ctx context.Context, h host.Reader) {
 		}
 		handedit.Note(q, c.ih)
 		if _, _ = gatekeeper.ReadHost(ctx, q, c.ih.Role); master {
-			_, _ = readDamagedFiles(ctx, q)
+			_, _ = certfiles.ReadDamaged(ctx, q)
 		}
 	})
 	c.check("whether an operation is unfinished", func() (err error) { st.files, err = gatekeeper.ReadHost(ctx, h, c.ih.Role); return err })
@@ -105,7 +106,7 @@ func (c *hostChecks) files(ctx context.Context, h host.Reader) {
 		c.check("its kubelet's address", func() (err error) { st.nodeIPIsSet, err = kubeletflags.HasInternalAddress(ctx, h, c.ih); return err })
 	}
 	if master {
-		c.check("its certificates", func() (err error) { st.damaged, err = readDamagedFiles(ctx, h); return err })
+		c.check("its certificates", func() (err error) { st.damaged, err = certfiles.ReadDamaged(ctx, h); return err })
 	}
 }
 

@@ -21,6 +21,7 @@ import (
 	"github.com/ha-install/ha-install/provision/kubehost"
 	"github.com/ha-install/ha-install/provision/layout"
 	"github.com/ha-install/ha-install/provision/pki"
+	"github.com/ha-install/ha-install/provision/status/internal/certfiles"
 	"github.com/ha-install/ha-install/provision/units"
 )
 
@@ -142,7 +143,7 @@ var kubeletFiles = map[inventory.Role][]string{
 // takeKubeletFiles keeps of kubeletFiles only the names of the damaged ones.
 func (p *hostProbe) takeKubeletFiles(role inventory.Role) {
 	for _, file := range kubeletFiles[role] {
-		if content, there := p.pem[file]; there && !hasCertificate(content) {
+		if content, there := p.pem[file]; there && !certfiles.HasCertificate(content) {
 			p.damagedForKubelet = append(p.damagedForKubelet, file)
 		}
 		delete(p.pem, file)

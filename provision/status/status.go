@@ -19,6 +19,7 @@ import (
 	"github.com/ha-install/ha-install/provision/internal/unlisted"
 	"github.com/ha-install/ha-install/provision/quorum"
 	"github.com/ha-install/ha-install/provision/schedule"
+	"github.com/ha-install/ha-install/provision/status/internal/certfiles"
 	"github.com/ha-install/ha-install/provision/units"
 	"github.com/ha-install/ha-install/templates"
 )
@@ -176,7 +177,7 @@ type HostStatus struct {
 	gaps     []declared.Gap
 	edits    []handedit.Finding
 	pem      map[string][]byte // certificates, by file
-	damaged  damagedFiles
+	damaged  certfiles.Damaged
 	// damagedForKubelet lists those of kubeletFiles that do not parse.
 	damagedForKubelet []string
 	nodeFacts         nodeFacts

@@ -40,7 +40,7 @@ var layers = []string{
 	"state provision/internal/applied",
 
 	// Leaves, which know nothing of sessions.
-	"provision/internal/kubeletflags",
+	"provision/internal/kubeletflags provision/status/internal/certfiles",
 	"provision/internal/declared",
 	"provision/node/internal/spread upstream addonsource hostpkg boot copies relay preflight netpolicy clusterdns schedule versions haproxy",
 	"firewall hostfacts linkprobe provision/internal/helm",
