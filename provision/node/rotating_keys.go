@@ -10,6 +10,7 @@ import (
 	"github.com/ha-install/ha-install/inventory"
 	"github.com/ha-install/ha-install/provision/failure"
 	"github.com/ha-install/ha-install/provision/host"
+	"github.com/ha-install/ha-install/provision/hostfiles"
 	"github.com/ha-install/ha-install/provision/internal/keyring"
 	"github.com/ha-install/ha-install/provision/pki"
 	"github.com/ha-install/ha-install/templates"
@@ -48,10 +49,38 @@ func (s *Secrets) noteOwnKeys(master string, own *Secrets) {
 	}
 }
 
-// withoutOwnKeys leaves such a master's keys to the rotation, which restarts it when it changes them.
+// rotatingFiles hold the keys that can be replaced while the CAs stay.
+var rotatingFiles = []string{templates.EncryptionConfigPath, keyring.SigningPath, keyring.PublicPath}
+
+// neverUsed reports whether a master has its secrets only from an interrupted join, of the CAs that the cluster
+// still has. Its other keys may have been replaced since. They protect no data, because it has run no API server.
+func (k *Kit) neverUsed(ih inventory.Host, held map[string]*Secrets) bool {
+	f := k.Facts[ih.Name]
+	return !f.Etcd && !f.Marker.Established && slices.ContainsFunc(k.Cluster.ControlPlanes(), func(other inventory.Host) bool {
+		s := held[other.Name]
+		return k.Facts[other.Name].Marker.Established && s != nil && s.CA.Fingerprint() == held[ih.Name].CA.Fingerprint()
+	})
+}
+
+// moveUnusedKeysAside keeps those keys before such a master gets the current ones. An older backup may need them.
+func (k *Kit) moveUnusedKeysAside(ctx context.Context, ih inventory.Host, wanted []host.File) error {
+	if f := k.Facts[ih.Name]; !k.Established || f.Etcd || f.Marker.Established || f.Marker.Cluster == "" {
+		return nil
+	}
+	h := k.On(ih.Name)
+	differ, err := hostfiles.Differing(ctx, h, wanted)
+	for _, path := range differ {
+		if err == nil && slices.Contains(rotatingFiles, path) {
+			err = hostfiles.MoveAside(ctx, h, path)
+		}
+	}
+	return err
+}
+
+// withoutOwnKeys leaves the keys of a master in ownKeys to the rotation, which restarts it when it changes them.
 func (s *Secrets) withoutOwnKeys(master string, files []host.File) []host.File {
 	return slices.DeleteFunc(files, func(f host.File) bool {
-		return slices.Contains(s.ownKeys, master) && slices.Contains([]string{templates.EncryptionConfigPath, keyring.SigningPath, keyring.PublicPath}, f.Path)
+		return slices.Contains(s.ownKeys, master) && slices.Contains(rotatingFiles, f.Path)
 	})
 }
 

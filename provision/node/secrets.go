@@ -133,7 +133,7 @@ func findSecrets(ctx context.Context, k *Kit) (*Secrets, error) {
 	}
 	for _, ih := range k.Cluster.ControlPlanes() {
 		s := held[ih.Name]
-		if s == nil {
+		if s == nil || k.neverUsed(ih, held) {
 			continue
 		}
 		if found == nil {
@@ -263,7 +263,12 @@ func PushSecrets(k *Kit, ih inventory.Host) phase.Phase {
 			differ, err := hostfiles.Differing(ctx, h, files)
 			return len(differ) == 0, err
 		}),
-		Do: steps.Doing(wanted, func(ctx context.Context, files []host.File) error { return hostfiles.Put(ctx, h, files) }),
+		Do: steps.Doing(wanted, func(ctx context.Context, files []host.File) error {
+			if err := k.moveUnusedKeysAside(ctx, ih, files); err != nil {
+				return err
+			}
+			return hostfiles.Put(ctx, h, files)
+		}),
 		Explain: steps.Asking(wanted, func(ctx context.Context, files []host.File) ([]phase.Change, error) {
 			return ExplainFiles(ctx, k, h, files)
 		}),
