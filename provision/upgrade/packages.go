@@ -21,7 +21,7 @@ func (u *clusterUpgrade) olderPackages(ctx context.Context, ih inventory.Host) (
 		return nil, nil
 	}
 	older, err := node.OlderPackages(ctx, u.Kit, ih)
-	if len(older) > 0 && u.Cluster.Balances(ih) && len(u.Cluster.Balancers()) == 1 {
+	if len(older) > 0 && u.Cluster.Balances(ih) && len(u.Remaining(u.Cluster.Balancers())) == 1 {
 		phase.Tell(ctx, ih.Name+" keeps its older packages, because no other balancer could hold the endpoint meanwhile; add one, and upgrade again")
 		return nil, err
 	}

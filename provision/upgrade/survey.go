@@ -95,7 +95,7 @@ func (u *clusterUpgrade) decide(ctx context.Context) (err error) {
 	if err := u.planEtcd(ctx, leader); err != nil {
 		return err
 	}
-	balancers, err := balancer.VIPHolderLast(ctx, u.Session, u.Cluster.Balancers())
+	balancers, err := balancer.VIPHolderLast(ctx, u.Session, u.Remaining(u.Cluster.Balancers()))
 	u.balancers = inventory.DedicatedBalancers(balancers)
 	return err
 }
