@@ -48,24 +48,28 @@ func WorkflowWith(o Options) session.Workflow {
 			Asks:         func(ctx context.Context, ih inventory.Host, q *look.Questions) { asks(ctx, k, ih, q) },
 			WarmUp:       first.warmUp,
 			Begin:        first.begin,
-			Safe:         func() bool { return len(bareMasters(k)) > 0 },
+			Safe:         func() bool { return first.urgent.joins || len(first.urgent.steps) > 0 },
 			KeepsMasters: func() bool { return len(bareMasters(k)) == 0 },
-			Stages:       func() []phase.Stage { return ownStages(k, o, missing, first.staleCordons) },
+			Stages:       func() []phase.Stage { return append(first.urgent.stages(), ownStages(first, o, missing)...) },
 			Inputs:       k.PlanInputs,
 		}, err
 	}}
 }
 
-func ownStages(k *node.Kit, o Options, missing unavailable, staleCordons []string) []phase.Stage {
-	if limit := k.Admission().Limit; limit != nil {
-		return append(joinOnly(k, missing.lacks), phase.One(notApplied(limit)))
+func ownStages(first *opening, o Options, missing unavailable) []phase.Stage {
+	k := first.Kit
+	switch limited := k.Admission().Limit != nil; {
+	case limited && first.urgent.joins:
+		return append(joinOnly(k, missing.lacks), phase.One(notApplied(k)))
+	case limited:
+		return []phase.Stage{phase.One(notApplied(k))}
 	}
 	var hooks Hooks
 	if missing.addons == nil { // otherwise all addons would seem to be dropped
 		hooks = withAddons(k, o.Consent)
 	}
 	hooks.workloads, hooks.Lacks = o.Workloads, missing.lacks
-	return lookingAhead(k, append(Stages(k, hooks.liftingCordons(k, staleCordons)), missing.stages()...))
+	return lookingAhead(k, append(Stages(k, hooks.liftingCordons(k, first.staleCordons)), missing.stages()...))
 }
 
 // slowPreflight is far more than a preflight takes, unless a host is overwhelmed by the look-ahead.

@@ -44,6 +44,7 @@ type opening struct {
 	sampling, connecting sync.WaitGroup
 	enough               context.CancelFunc // nil unless it has warmed up
 	staleCordons         []string
+	urgent               repairs
 }
 
 // warmUp is for a slow link, where handshakes take longer than the survey that says whether they are needed.
@@ -79,8 +80,13 @@ func (o *opening) begin(ctx context.Context) error {
 		if o.enough == nil {
 			o.sampling.Go(func() { o.sample(ctx) })
 		}
-		o.staleCordons = staleCordons(o.Kit, surveyNodes(ctx, o.Kit))
+		nodes := surveyNodes(ctx, o.Kit)
+		o.staleCordons = staleCordons(o.Kit, nodes)
 		o.sampling.Wait()
+		o.urgent = findRepairs(ctx, o.Kit, nodes)
+	}
+	if err != nil && otherNetwork(o.Kit) { // that difference may explain the error
+		return o.Admission().Limit.Refusal
 	}
 	return err
 }

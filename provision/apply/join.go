@@ -10,10 +10,12 @@ import (
 	"github.com/ha-install/ha-install/provision/balancer"
 	"github.com/ha-install/ha-install/provision/controlplane"
 	"github.com/ha-install/ha-install/provision/gate"
+	"github.com/ha-install/ha-install/provision/internal/advice"
 	"github.com/ha-install/ha-install/provision/internal/gatekeeper"
 	"github.com/ha-install/ha-install/provision/internal/rejoin"
 	"github.com/ha-install/ha-install/provision/node"
 	"github.com/ha-install/ha-install/provision/phase"
+	"github.com/ha-install/ha-install/provision/podnetwork"
 	"github.com/ha-install/ha-install/provision/preflight"
 )
 
@@ -71,13 +73,21 @@ func joinOnly(k *node.Kit, lacks autobackup.Lacks) []phase.Stage {
 	}, lacks.Stages(k))
 }
 
-// notApplied fails an apply that has only joined masters, so that a pipeline does not take it for done.
-func notApplied(limit *gatekeeper.Finding) phase.Phase {
+// notApplied fails an apply that has only joined masters or repaired hosts, so that a pipeline does not take it for done.
+func notApplied(k *node.Kit) phase.Phase {
+	limit, did := k.Admission().Limit, "joined the masters"
+	if len(bareMasters(k)) == 0 || otherNetwork(k) {
+		did = "repaired the hosts"
+	}
+	next := limit.Command
+	if otherNetwork(k) && k.Admission().Superseded == nil {
+		next = advice.New(podnetwork.MigrateCommand)
+	}
 	return phase.Phase{
 		Name: "unfinished",
 		Do: func(context.Context) error {
-			return fmt.Errorf("joined the masters, but applied nothing else\nwhy: %s\nrun: %s, then this command again", limit.Text, limit.Command)
+			return fmt.Errorf("%s, but applied nothing else\nwhy: %s\nrun: %s, then this command again", did, limit.Text, next)
 		},
-		Explain: phase.Explains(phase.Change{Kind: phase.ChangeRun, Name: "another command", Text: "this one ends here, with all masters; then " + limit.Command.String()}),
+		Explain: phase.Explains(phase.Change{Kind: phase.ChangeRun, Name: "another command", Text: "this one ends here, with all masters; then " + next.String()}),
 	}
 }

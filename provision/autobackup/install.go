@@ -14,7 +14,7 @@ import (
 
 // Install sets up the inventory's backup schedule on the masters.
 func Install() session.Workflow {
-	return node.OnRunningCluster("backup schedule", func(ctx context.Context, k *node.Kit) ([]phase.Stage, error) {
+	w := node.OnRunningCluster("backup schedule", func(ctx context.Context, k *node.Kit) ([]phase.Stage, error) {
 		if k.Cluster.Spec.Backup.Schedule == "" {
 			return nil, &failure.ConflictError{
 				What: "the inventory does not say how often to take backups", Why: "spec.backup.schedule is not set",
@@ -23,17 +23,23 @@ func Install() session.Workflow {
 		}
 		return Stages(k), CheckCredentials(ctx, k.Session)
 	})
+	w.Needs = isMaster
+	return w
 }
 
 // Uninstall removes the schedule and keeps existing backups.
 func Uninstall() session.Workflow {
-	return node.OnRunningCluster("backup schedule --off", func(ctx context.Context, k *node.Kit) ([]phase.Stage, error) {
+	w := node.OnRunningCluster("backup schedule --off", func(ctx context.Context, k *node.Kit) ([]phase.Stage, error) {
 		if k.Cluster.Spec.Backup.Schedule != "" {
 			phase.Tell(ctx, "the inventory still has spec.backup.schedule: the next apply sets the timers up again")
 		}
 		return []phase.Stage{k.InParallel(k.Cluster.ControlPlanes(), removeBackupTimer)}, nil
 	})
+	w.Needs = isMaster
+	return w
 }
+
+func isMaster(ih inventory.Host) bool { return ih.Role == inventory.RoleControlPlane }
 
 // Stages sets up scheduled backups on every master, if the inventory has a schedule.
 // The binary is large and the masters are serving, so it goes to one at a time.

@@ -23,7 +23,7 @@ import (
 // defragments each member to release the space. If that freed enough, it disarms the
 // alarms and verifies a write. In any other order the next write would raise them again.
 func DisarmAlarms() session.Workflow {
-	w := node.OnRunningCluster("etcd alarms disarm", func(ctx context.Context, k *node.Kit) ([]phase.Stage, error) {
+	w := onMembers("etcd alarms disarm", func(ctx context.Context, k *node.Kit) ([]phase.Stage, error) {
 		v := etcddata.Verdict(ctx, k.Session)
 		if err := requireNoAlarms("disarm", v, quorum.KindCorrupt); err != nil {
 			return nil, err
@@ -37,7 +37,7 @@ func DisarmAlarms() session.Workflow {
 	// A restored cluster may fill up before its restore finishes. The gates require that
 	// all members vote in one cluster.
 	w.DuringRestore = true
-	return w
+	return inTurns(w)
 }
 
 func noAlarm(ctx context.Context, s *session.Session) (bool, error) {

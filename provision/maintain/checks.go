@@ -30,7 +30,7 @@ func requireNoAlarms(what string, v quorum.Verdict, kinds ...string) error {
 			refused.Run = "ha-install etcd alarms disarm INVENTORY, which does all of it in order"
 		default:
 			refused.Reason += ": its data differs from the other members'; neither defragmenting nor disarming fixes that"
-			refused.Run = "stop its etcd, then ha-install replace INVENTORY " + cmp.Or(m.Host, "HOST")
+			refused.Run = "stop its etcd, and clear the alarm with etcdctl alarm disarm on another master; then ha-install replace INVENTORY " + cmp.Or(m.Host, "HOST")
 		}
 		return refused
 	}

@@ -23,7 +23,7 @@ import (
 // Defragment defragments the members one at a time, the leader last. Unless all is set, it
 // skips members with little space to free.
 func Defragment(all bool) session.Workflow {
-	return node.OnRunningCluster("etcd defragment", func(ctx context.Context, k *node.Kit) ([]phase.Stage, error) {
+	w := onMembers("etcd defragment", func(ctx context.Context, k *node.Kit) ([]phase.Stage, error) {
 		if err := k.RequireTunnels(ctx, k.Cluster.ControlPlanes()); err != nil {
 			return nil, err
 		}
@@ -43,6 +43,7 @@ func Defragment(all bool) session.Workflow {
 		}
 		return append(stages, phase.One(verifyVoters(k.Session))), nil
 	})
+	return inTurns(w)
 }
 
 // defragment defragments one member while no alarm is active.

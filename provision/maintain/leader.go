@@ -21,7 +21,7 @@ import (
 // MoveLeader moves etcd leadership to the named master or, if to is "", to the healthy
 // follower with the fastest disk.
 func MoveLeader(to string) session.Workflow {
-	return node.OnRunningCluster("etcd move-leader", func(ctx context.Context, k *node.Kit) ([]phase.Stage, error) {
+	return onMembers("etcd move-leader", func(ctx context.Context, k *node.Kit) ([]phase.Stage, error) {
 		v := k.Etcd.Probe(ctx, etcd.Options{ReadOnly: true, Disk: true})
 		target, err := successor(k.Session, v, to)
 		if err != nil {

@@ -28,7 +28,7 @@ func (k *Kit) FindStartingPoint(ctx context.Context) error {
 	if err := k.Survey(ctx); err != nil {
 		return err
 	}
-	if err := requireSameVersion(k.Cluster, k.Facts, k.Admission().Has(gatekeeper.Upgrade)); err != nil {
+	if err := requireSameVersion(k.Cluster, k.Facts, k.Admission().Found); err != nil {
 		return err
 	}
 	return checkInitSettingsUnchanged(ctx, k)
@@ -142,9 +142,9 @@ func decideStartingPoint(c *inventory.Cluster, facts map[string]HostFacts) (Star
 
 // requireSameVersion rejects a version change. During an upgrade, a master may join at either of the
 // versions that run.
-func requireSameVersion(c *inventory.Cluster, facts map[string]HostFacts, upgrading bool) error {
+func requireSameVersion(c *inventory.Cluster, facts map[string]HostFacts, found gatekeeper.Found) error {
 	wanted := c.Spec.Kubernetes.Version
-	if upgrading && slices.ContainsFunc(c.ControlPlanes(), func(h inventory.Host) bool { return facts[h.Name].version == wanted }) {
+	if found.Has(gatekeeper.Upgrade) && slices.ContainsFunc(c.ControlPlanes(), func(h inventory.Host) bool { return facts[h.Name].version == wanted }) {
 		return nil
 	}
 	for _, h := range c.ControlPlanes() {
@@ -155,6 +155,9 @@ func requireSameVersion(c *inventory.Cluster, facts map[string]HostFacts, upgrad
 			run := "ha-install upgrade INVENTORY; or set spec.kubernetes.version to " + v + " to keep the running version. An upgrade needs all masters, so replace a lost one at " + v + " first"
 			if len(c.ControlPlanes()) == 2 {
 				run = "set spec.kubernetes.version to " + v + ", and run the same command again. Two masters cannot be upgraded, so add a third at " + v + " first"
+			}
+			if found.Has(gatekeeper.ReversibleUpgrade) { // its second command needs all hosts, which this one may have to repair
+				run = "set spec.kubernetes.version to " + v + ", and run the same command again. The masters emulate that version until ha-install upgrade finalize INVENTORY"
 			}
 			return &failure.ConflictError{
 				What: fmt.Sprintf("%s runs Kubernetes %s, the inventory wants %s", h.Name, v, wanted),

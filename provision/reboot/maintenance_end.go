@@ -96,6 +96,9 @@ func (r *comeback) survey(ctx context.Context, urgent bool) error {
 		return r.Survey(ctx)
 	}
 	r.Kit = withSoftware
+	if !isNode(r.Host) { // a balancer has no version of Kubernetes, and an upgrade may be waiting for it
+		return r.Survey(ctx)
+	}
 	return r.FindStartingPoint(ctx)
 }
 

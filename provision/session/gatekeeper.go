@@ -23,6 +23,7 @@ type admission struct {
 	whole   *Session
 	without []inventory.Host
 	outage  *Outage
+	hosts   map[string]gatekeeper.Host // as they were read
 }
 
 // Admission returns what the gatekeeper has found for the running workflow. It is empty outside one.
@@ -40,6 +41,7 @@ func (s *Session) Readmit(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+	a.hosts = reading.Hosts
 	a.Admission = gatekeeper.Admit(a.verb, gatekeeper.Find(a.whole.Cluster, reading, a.without...))
 	if reading.LockedOut {
 		a.Warnings = append(a.Warnings, gatekeeper.LockedOutText+"; ha-install status INVENTORY prints the command that restores it")
@@ -58,7 +60,11 @@ func (w Workflow) admit(ctx context.Context, s *Session, job Job) (warnings []st
 	if err := s.Readmit(phase.Reusing(ctx)); err != nil {
 		return nil, err
 	}
-	return s.admission.Warnings, nil
+	warnings = s.admission.Warnings
+	if old := s.admission.Superseded; old != nil && !s.beforeLock.superseded && s.admission.Applied.Serial > s.beforeLock.applied {
+		warnings = slices.Insert(warnings, 0, old.String())
+	}
+	return warnings, w.requireUnchanged(ctx, s)
 }
 
 // gatekeeperPatience bounds the questions that a broken cluster may leave unanswered.

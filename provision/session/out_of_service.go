@@ -42,6 +42,19 @@ func (s *Session) hasAbsences(ctx context.Context) bool {
 	return len(with) > 0
 }
 
+func (w Workflow) includes(ih inventory.Host, a gatekeeper.Absence) bool {
+	return w.Includes != nil && w.Includes(ih) || w.IncludesRunning && a.Runs && ih.Role == inventory.RoleControlPlane
+}
+
+// leaveOutUnneeded precedes Open, which would demand all hosts.
+func (w Workflow) leaveOutUnneeded(s *Session) {
+	for _, ih := range s.Remaining(s.Cluster.Spec.Hosts) {
+		if err := s.Down()[ih.Name]; err != nil && w.Needs != nil && !w.Needs(ih) {
+			s.GoOnWithout(ih.Name, err.Error())
+		}
+	}
+}
+
 // leaveOutAbsent precedes Open, which would demand the hosts that are out of service.
 func (w Workflow) leaveOutAbsent(ctx context.Context, s *Session) error {
 	reading, err := s.readForGatekeeper(ctx, false, nil)
@@ -50,7 +63,7 @@ func (w Workflow) leaveOutAbsent(ctx context.Context, s *Session) error {
 	}
 	s.absent = map[string]gatekeeper.Host{}
 	for _, a := range gatekeeper.Find(s.Cluster, reading).Absences {
-		if ih, _ := s.Cluster.HostByName(a.Host); w.Includes == nil || !w.Includes(ih) {
+		if ih, _ := s.Cluster.HostByName(a.Host); !w.includes(ih, a) {
 			if is, answered := reading.Hosts[a.Host]; answered {
 				s.absent[a.Host] = is
 			}

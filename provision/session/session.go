@@ -42,7 +42,8 @@ type Session struct {
 	admission      *admission
 	repair         *repair // nil unless the workflow has CanSpare
 	// absent is what the hosts that are out of service said before they were left out.
-	absent map[string]gatekeeper.Host
+	absent     map[string]gatekeeper.Host
+	beforeLock beforeLock
 
 	mu         sync.Mutex
 	proof      cachedVerdict           // the latest proof of quorum

@@ -26,6 +26,11 @@ type Workflow struct {
 	// Includes selects the hosts that the verb works on even while they are out of service. It goes on
 	// without the others.
 	Includes func(inventory.Host) bool
+	// IncludesRunning adds the masters that are out of service, but not stopped.
+	IncludesRunning bool
+	// Needs selects the hosts that the verb cannot do without; nil means all. It goes on without the others
+	// if they do not answer.
+	Needs func(inventory.Host) bool
 	// CanSpare makes the verb a repair, and selects the hosts that it can finish without. Such a host is left
 	// out when it fails in a parallel stage or in EachOrLeaveOut, unless that leaves no majority of the
 	// masters. The run goes on to its end, and then names the host in its error.
@@ -131,6 +136,7 @@ func (w Workflow) open(ctx context.Context, s *Session, tell func(string)) (job 
 		q.Files = []string{applied.File, gatekeeper.MaintenanceFile, layout.EndpointChangeFile}
 	})
 	reading.Go(func() { last, _ = given.LastApplied(early) }) // the masters that answer stand in
+	s.beforeLock = beforeLock{masters: given.readPreconditions(early)}
 	var absences bool
 	reading.Go(func() { absences = given.hasAbsences(early) })
 	err = s.readEndpointChange(early)
@@ -138,10 +144,15 @@ func (w Workflow) open(ctx context.Context, s *Session, tell func(string)) (job 
 		err = w.leaveOutAbsent(ctx, s)
 	}
 	if err == nil {
+		w.leaveOutUnneeded(s)
 		job, err = w.Open(ctx, s)
 	}
 	if old := last.Superseded(applied.DocumentOf(given.Cluster, job.Without...)); old != nil {
 		tell("warning: " + old.String())
+		s.beforeLock.superseded = true
+	}
+	if last != nil {
+		s.beforeLock.applied = last.Serial
 	}
 	return job, err
 }

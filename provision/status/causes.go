@@ -10,6 +10,7 @@ import (
 	"github.com/ha-install/ha-install/inventory"
 	"github.com/ha-install/ha-install/provision/haproxy"
 	"github.com/ha-install/ha-install/provision/internal/advice"
+	"github.com/ha-install/ha-install/provision/internal/diagnose"
 	"github.com/ha-install/ha-install/provision/internal/gatekeeper"
 	"github.com/ha-install/ha-install/provision/kube"
 	"github.com/ha-install/ha-install/provision/quorum"
@@ -30,7 +31,7 @@ func (c *evaluation) causes() []Cause {
 		c.nodeCauses(),
 	)
 	if len(c.st.Running) == 0 {
-		all = awayFirst(rebootLast(all))
+		all = awayFirst(c.mendFirst(rebootLast(all)))
 	}
 	sure := slices.DeleteFunc(slices.Clone(all), func(c Cause) bool { return c.vague })
 	vague := slices.DeleteFunc(all, func(c Cause) bool { return !c.vague })
@@ -87,6 +88,19 @@ func rebootLast(causes []Cause) []Cause {
 	return slices.Concat(causes[:at], causes[at+1:], causes[at:at+1])
 }
 
+// mendFirst puts a full etcd and the hosts that lack a program before an interrupted operation, which would stop
+// at them. The operations that bring the cluster back finish without such a host, and apply waits for them.
+func (c *evaluation) mendFirst(causes []Cause) []Cause {
+	at := slices.IndexFunc(causes, func(c Cause) bool { return c.Kind == "operation-unfinished" })
+	repairs := []gatekeeper.State{gatekeeper.AddressChange, gatekeeper.Restore, gatekeeper.Reset, gatekeeper.Shutdown}
+	if at < 0 || slices.ContainsFunc(repairs, c.st.found.Has) {
+		return causes
+	}
+	rank := map[string]int{"etcd-quota": -2, string(diagnose.MissingProgram): -1}
+	slices.SortStableFunc(causes[at:], func(a, b Cause) int { return rank[a.Kind] - rank[b.Kind] })
+	return causes
+}
+
 // awayFirst puts the hosts that do not answer before the first cause whose command would need them.
 func awayFirst(causes []Cause) []Cause {
 	at := slices.IndexFunc(causes, func(c Cause) bool { return c.Fixes && c.RunOn == "" })
@@ -130,7 +144,7 @@ func (c *evaluation) memberCauses() (all []Cause) {
 			all = append(all, cause.running(advice.New("ha-install etcd members INVENTORY")).advising(ghostAdvice(m)))
 		case m.Host != "" && (corrupt || m.State == quorum.MemberDiverged) && v.State != quorum.Split:
 			cause.Kind, cause.Text = "member-diverged", m.Host+": etcd's data differs from that of the other members"
-			all = append(all, cause.fixedBy(advice.Replace(m.Host)).noting("Stop its etcd first."))
+			all = append(all, cause.fixedBy(advice.Replace(m.Host)).noting("Stop its etcd first. Then clear a CORRUPT alarm with etcdctl alarm disarm, on another master."))
 		}
 	}
 	if v.State == quorum.Split {

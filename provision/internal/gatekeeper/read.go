@@ -116,6 +116,24 @@ func (h *Host) decode(ctx context.Context) {
 	h.applied = applied.Decode(h.files[applied.File])
 }
 
+// Preconditions is what a run learns from a master before it takes the lock. It can be compared with ==.
+type Preconditions struct {
+	maintenance int // the record's serial
+	endpoint    string
+}
+
+// ReadPreconditions counts a file that cannot be read as missing. The gatekeeper's own reading reports it.
+func ReadPreconditions(ctx context.Context, h state.FileReader) Preconditions {
+	maintenance, _ := h.ReadFile(ctx, MaintenanceFile)
+	endpoint, _ := h.ReadFile(ctx, layout.EndpointChangeFile)
+	return Preconditions{DecodeMaintenance(maintenance).Serial, string(endpoint)}
+}
+
+// Preconditions returns what ReadPreconditions would have returned at the time of this reading.
+func (h Host) Preconditions(ctx context.Context) Preconditions {
+	return ReadPreconditions(ctx, h.files)
+}
+
 // version is the release that the API server acts as, or "".
 func (h Host) version() string {
 	version, _ := state.ImageVersion(layout.APIServerManifest, h.files[layout.APIServerManifest]) // status names a damaged manifest

@@ -1,213 +1,199 @@
-// Package gatekeeper decides whether a verb may run now. It reads what is unfinished and whether the
-// inventory describes the cluster, and looks the verb up in one table.
 package gatekeeper
 
-import (
-	"errors"
-	"maps"
-	"slices"
-	"strings"
+import "slices"
 
-	"github.com/ha-install/ha-install/provision/failure"
-	"github.com/ha-install/ha-install/provision/internal/advice"
-	"github.com/ha-install/ha-install/provision/internal/applied"
+// The verbs that have the same cells in most states.
+var (
+	upgrades  = []string{"upgrade", "upgrade --reversible", "upgrade back", "upgrade finalize"}
+	keys      = []string{"certs rotate-encryption-key", "certs rotate-service-account-key"}
+	schedules = []string{"backup schedule", "backup schedule --off"}
+	adoption  = []string{"adopt", "adopt --undo"}
 )
 
-// State is an unfinished operation, or a difference between the inventory and the cluster.
-type State int
+// verbs have a row. A new one needs a look at every state: it gets that state's "otherwise".
+var verbs = slices.Concat(upgrades, keys, schedules, adoption, []string{
+	"apply", "replace", "remove", "recover", "restore", "restore objects", "reset",
+	"migrate endpoint", "migrate network", "migrate addresses", "certs renew", "certs rotate-ca", "certs turn",
+	"reboot", "maintenance begin", "maintenance end", "shutdown", "start", "drill",
+	"etcd defragment", "etcd move-leader", "etcd alarms disarm", OtherVerb, OtherRepair,
+})
 
-// The states, in the order in which they must be dealt with. Each is a column of the table.
+// The reasons that hold in several states.
 const (
-	NewerRelease State = iota
-
-	OtherAddresses
-	FormerEndpoint
-	OtherEndpoint
-	OtherBalancers
-	OtherNetworks
-	OtherPodNetwork
-	UnlistedMaster
-
-	AddressChange
-	Restore
-	Reset
-	Shutdown
-	Upgrade
-	CAFinish
-	EndpointChange
-	AddIPv6
-	MoveToCilium
-	Reboot
-
-	CARotation
-	EndpointMoved
-	SecretsKey
-	TokenKey
-	ReversibleUpgrade
-	MasterOut
-	HostOut
-
-	States // how many there are
+	onlyMends     = "it only joins masters, and repairs hosts whose daemons lack a program or a file"
+	onlyPrograms  = "it only gives a node back a missing program, without which the migration could not begin"
+	onlyJoins     = "it replaces or joins masters, and leaves the other nodes to the operation"
+	onlyBalancers = "only a balancer returns, because a node would start among members that are being rebuilt"
+	stopsHosts    = "the interrupted operation needs the hosts that it would stop"
+	secondChange  = "it would roll a second change over hosts that differ in the first"
 )
 
-// kinds name the states in JSON.
-var kinds = [States]string{
-	"newer-release", "other-addresses", "former-endpoint", "other-endpoint", "other-balancers", "other-networks", "other-pod-network", "unlisted-master",
-	"address-change", "restore", "reset", "shutdown", "upgrade", "ca-finish", "endpoint-change", "add-ipv6", "move-to-cilium", "reboot",
-	"ca-rotation", "endpoint-moved", "secrets-key", "service-account-key", "reversible-upgrade", "master-out-of-service", "out-of-service",
+// table has the action of each verb in each State. A verb refuses only where it would lose data, cause an outage,
+// or fail half way. Repairing a host, returning one to service and freeing etcd's space are refused only where
+// they would lose data or quorum, or where the inventory or the program is the wrong one.
+var table = [States]column{
+	NewerRelease: {"A newer release has changed the cluster", []rule{
+		runs("certs turn"),
+	}, refuses().because("it would damage what the newer release has stored")},
+
+	OtherAddresses: {"The masters have other addresses", []rule{
+		leadsOn("migrate addresses"),
+		runs("certs turn").and(adoption...),
+		limited("recover").because("it runs only while etcd has quorum, because no member can start with another address"),
+		refuses("restore").because("it would make members at addresses for which the masters have no certificates"),
+		refuses("maintenance begin", "shutdown", "start").because("a master that has moved cannot start again"),
+	}, warns()},
+
+	FormerEndpoint: {"The inventory has the endpoint from before a change", []rule{
+		leadsOn("migrate endpoint"),
+		runs("certs turn").and(adoption...),
+		warns("restore", "restore objects", "reset", "drill", "etcd alarms disarm", "etcd defragment", OtherVerb, OtherRepair),
+		limited("recover").because("it only rebuilds etcd, and joins no master"),
+	}, refuses().because("it would take the new endpoint away from its clients, or restart masters behind its back")},
+
+	OtherEndpoint: {"The inventory has another endpoint or VIP", []rule{
+		leadsOn("migrate endpoint"),
+		runs("certs turn").and(adoption...),
+		warns("restore objects", "reset", "etcd alarms disarm", "etcd defragment", "etcd move-leader", OtherVerb, OtherRepair).and(schedules...),
+		limited("migrate addresses").because("the endpoint may change only because it moves with the hosts"),
+	}, refuses().because("it would set hosts up for an endpoint that no certificate names, or wait for it in vain")},
+
+	OtherBalancers: {"The inventory has other balancers", []rule{
+		leadsOn("migrate endpoint"),
+		runs("apply", "replace", "migrate network", "certs turn").and(adoption...),
+		limited("migrate addresses").because("the VIP may change only because it moves with the hosts"),
+		refuses("remove", "recover", "certs rotate-ca", "maintenance begin", "maintenance end").
+			because("it would change other balancers than those that hold the VIP, and the API would be cut off"),
+	}, warns()},
+
+	OtherNetworks: {"The inventory has other pod or service networks", []rule{
+		leadsOn("migrate network"),
+		runs("certs turn").and(adoption...),
+		limited("apply").because(onlyPrograms),
+		refuses("replace", "recover", "restore", "migrate endpoint", "migrate addresses", "maintenance begin", "maintenance end").and(upgrades...).
+			because("it would set hosts up for networks that pods and Services do not use"),
+	}, warns()},
+
+	OtherPodNetwork: {"The inventory has another pod network or port", []rule{
+		leadsOn("migrate network"),
+		runs("certs turn").and(adoption...),
+		limited("apply").because(onlyPrograms),
+		refuses("replace", "recover", "restore", "migrate endpoint", "migrate addresses", "maintenance begin", "maintenance end").and(upgrades...).
+			because("it would set hosts and firewalls up for another pod network, and cut pods off"),
+		refuses("certs rotate-ca", "reboot").because("it would wait in vain for the agents of the inventory's pod network"),
+	}, warns()},
+
+	UnlistedMaster: {"The inventory lacks a master that runs", []rule{
+		runs("certs turn").and(adoption...),
+		warns("restore objects", "reset", "etcd alarms disarm", "etcd defragment", "etcd move-leader", OtherVerb, OtherRepair).and(schedules...),
+	}, refuses().because("it would cut that master off, or leave it with other data")},
+
+	AddressChange: {"A change of addresses was interrupted", []rule{
+		leadsOn("migrate addresses"),
+		runs("reset", "certs turn"),
+		warns("certs renew", "etcd alarms disarm", OtherRepair),
+		limited("recover").because("it only resumes a rebuild of etcd that the change has begun"),
+		limited("maintenance end").because(onlyBalancers),
+	}, refuses().because("members know each other at different addresses, so a start or a write could split etcd")},
+
+	Restore: {"A restore or a recovery was interrupted", []rule{
+		leadsOn("restore", "recover", "migrate addresses"),
+		runs("reset", OtherRepair),
+		warns("etcd alarms disarm"),
+		limited("certs renew").because("it only writes files, and restarts nothing"),
+		limited("maintenance end").because(onlyBalancers),
+	}, refuses().because("members of two clusters may run, so its writes could be lost")},
+
+	Reset: {"A reset was interrupted", []rule{
+		leadsOn("reset"),
+		runs("certs turn").and(adoption...),
+		refuses("migrate addresses", "maintenance begin", "maintenance end", "shutdown", "start").
+			because("it would stop or start masters whose data is being moved aside"),
+	}, warns()},
+
+	Shutdown: {"The cluster was shut down", []rule{
+		leadsOn("shutdown", "start"),
+		runs("reset", "migrate addresses", "certs turn", "adopt"),
+		limited("apply").because(onlyMends),
+		limited("replace").because(onlyJoins),
+		refuses("migrate endpoint", "migrate network", "certs rotate-ca", "reboot", "maintenance begin", "drill", "restore objects").and(keys...).and(upgrades...).
+			because("it would wait for pods that no Node takes"),
+		refuses("adopt --undo").because("it would leave the Nodes cordoned"),
+	}, warns()},
+
+	Upgrade: {"An upgrade was interrupted", []rule{
+		leadsOn(upgrades...),
+		runs("reset", "certs turn").and(adoption...),
+		limited("apply").because(onlyMends),
+		limited("replace", "recover").because(onlyJoins),
+		refuses("migrate endpoint", "migrate network", "certs renew", "certs rotate-ca").and(keys...).because(secondChange),
+		refuses("reboot", "maintenance begin", "shutdown").because(stopsHosts),
+		refuses("etcd move-leader").and(schedules...).because("it relies on masters that may be down or half upgraded"),
+	}, warns()},
+
+	CAFinish: {"The end of a CA rotation was interrupted", []rule{
+		leadsOn("certs rotate-ca"),
+		runs("reset", "certs turn").and(adoption...),
+		limited("certs renew", "migrate endpoint").because("it issues no certificate that running members would reject"),
+		refuses("migrate network").and(upgrades...).because(secondChange),
+		refuses("maintenance begin", "shutdown").because(stopsHosts),
+	}, warns()},
+
+	EndpointChange: {"A change of the endpoint was interrupted", []rule{
+		leadsOn("migrate endpoint"),
+		runs("reset", "certs turn").and(adoption...),
+		limited("apply").because(onlyMends),
+		limited("replace", "recover").because(onlyJoins),
+		limited("certs renew").because("it runs only if a renewal cannot wait, because it may cut nodes off from the old endpoint"),
+		limited("reboot").because("it starts no standby balancer with the old VIP"),
+		refuses("migrate network", "certs rotate-ca").and(keys...).and(upgrades...).because(secondChange),
+		refuses("maintenance begin", "shutdown").because(stopsHosts),
+	}, warns()},
+
+	AddIPv6:      duringNetworkChange("Adding IPv6 was interrupted"),
+	MoveToCilium: duringNetworkChange("The move to Cilium was interrupted"),
+
+	Reboot: {"A reboot was interrupted", []rule{
+		leadsOn("reboot"),
+		runs("reset", "certs turn").and(adoption...),
+	}, warns()},
+
+	CARotation: {"New CAs wait for the second run", []rule{
+		leadsOn("certs rotate-ca"),
+		limited("migrate endpoint").because("it runs only if no certificate needs another name, which takes a single CA"),
+	}, runs()},
+
+	EndpointMoved:     {"A new endpoint waits for the second run", []rule{leadsOn("migrate endpoint")}, runs()},
+	SecretsKey:        {"A new key for Secrets waits for the second run", []rule{leadsOn("certs rotate-encryption-key")}, runs()},
+	TokenKey:          {"A new key for tokens waits for the second run", []rule{leadsOn("certs rotate-service-account-key")}, runs()},
+	ReversibleUpgrade: {"A reversible upgrade waits for a decision", []rule{leadsOn(upgrades...)}, runs()},
+
+	MasterOut: {"A master is out of service", []rule{
+		leadsOn("maintenance end"),
+		runs("reset", "migrate addresses", "certs turn", "adopt"),
+		warns("restore objects", "start", "etcd move-leader", OtherVerb, OtherRepair),
+		limited("apply", "replace", "remove", "recover", "reboot", "maintenance begin", "shutdown").
+			because("it runs only if it is about that master, or takes no second one out of quorum"),
+		limited("etcd alarms disarm", "etcd defragment").
+			because("it runs once that master is started again, because it blocks each member in turn, which would cost quorum"),
+	}, refuses().because("it must reach every master, or would take a second one down")},
+
+	HostOut: {"A worker or a balancer is out of service", []rule{
+		leadsOn("maintenance end"),
+		runs("reset", "migrate addresses", "certs turn", "adopt"),
+		refuses("migrate endpoint", "migrate network", "certs rotate-ca", "certs rotate-service-account-key", "adopt --undo").
+			because("that host would miss the change, and be cut off when it returns"),
+		refuses("drill").because("its fault could hit the only host that is left for that work"),
+	}, warns()},
 }
 
-func (s State) String() string { return kinds[s] }
-
-// Unfinished reports whether the state is an operation, and not a difference.
-func (s State) Unfinished() bool { return s >= AddressChange }
-
-// Interrupted reports whether a run has stopped half way. The other operations wait for their second command.
-func (s State) Interrupted() bool { return s >= AddressChange && s < CARotation }
-
-// Action is what a verb does in a state.
-type Action string
-
-// The actions.
-const (
-	Runs    Action = "."
-	Warns   Action = "w" // and runs
-	Resumes Action = "R" // it is the command that leads on
-	// Limited means that the verb refuses, unless it finds that its work is safe or cannot wait.
-	Limited Action = "L"
-	Refuses Action = "X"
-)
-
-// The verbs of a Workflow that ha-install does not have itself.
-const (
-	OtherVerb   = "(other)"
-	OtherRepair = "(other repair)" // with DuringRestore
-)
-
-// table has a cell for each verb and State. A verb refuses only where it would lose data, cause an
-// outage, or fail half way. The groups of columns are those of the states:
-//
-//	release | addresses, former endpoint, endpoint, balancers, networks, pod network, master
-//	        | addresses, restore, reset, shutdown, upgrade, CA finish, endpoint, IPv6, Cilium, reboot
-//	        | CA, endpoint, key for Secrets, key for service accounts, reversible upgrade, master out of service, other host out of service
-var table = map[string]string{
-	"apply":                            "X | w X X . X X X | X X w L L w L L L w | . . . . . L w",
-	"replace":                          "X | w X X . X X X | X X w L L w L L L w | . . . . . L w",
-	"remove":                           "X | w X X X w w X | X X w w w w w w w w | . . . . . L w",
-	"recover":                          "X | L L X X X X X | L R w w L w L L L w | . . . . . L w",
-	"restore":                          "X | X w X w X X X | X R w w w w w w w w | . . . . . X w",
-	"restore objects":                  "X | w w w w w w w | X X w X w w w w w w | . . . . . w w",
-	"reset":                            "X | w w w w w w w | . . R . . . . . . . | . . . . . . .",
-	"upgrade":                          "X | w X X w X X X | X X w X R X X X X w | . . . . R X w",
-	"upgrade --reversible":             "X | w X X w X X X | X X w X R X X X X w | . . . . R X w",
-	"upgrade back":                     "X | w X X w X X X | X X w X R X X X X w | . . . . R X w",
-	"upgrade finalize":                 "X | w X X w X X X | X X w X R X X X X w | . . . . R X w",
-	"migrate endpoint":                 "X | w R R R X X X | X X w X X L R X X w | L R . . . X X",
-	"migrate network":                  "X | w X X . R R X | X X w X X X X R R w | . . . . . X X",
-	"migrate addresses":                "X | R X L L X X X | R R X . w w w w w w | . . . . . . .",
-	"certs renew":                      "X | w X X w w w X | w L w w X L L w w w | . . . . . X w",
-	"certs rotate-ca":                  "X | w X X X w X X | X X w X X R X X X w | R . . . . X X",
-	"certs rotate-encryption-key":      "X | w X X w w w X | X X w X X w X w w w | . . R . . X w",
-	"certs rotate-service-account-key": "X | w X X w w w X | X X w X X w X w w w | . . . R . X X",
-	"certs turn":                       ". | . . . . . . . | . X . . . . . . . . | . . . . . . .",
-	"reboot":                           "X | w X X w w X X | X X w X X w L w w R | . . . . . L w",
-	"maintenance begin":                "X | X X X X X X X | X X X X X X X X X w | . . . . . L w",
-	"maintenance end":                  "X | w X X X X X X | X L X w X w w w w w | . . . . . R R",
-	"shutdown":                         "X | X X X w w w X | X X X R X X X X X w | . . . . . L w",
-	"start":                            "X | X X X w w w X | X X X R w w w w w w | . . . . . w w",
-	"drill":                            "X | w w X w w w X | X X w X w w w w w w | . . . . . X X",
-	"etcd defragment":                  "X | w X w w w w w | X X w w X w w w w w | . . . . . X w",
-	"etcd move-leader":                 "X | w X w w w w w | X X w w X w w w w w | . . . . . w w",
-	"etcd alarms disarm":               "X | w X w w w w w | w w w w w w w w w w | . . . . . X w",
-	"backup schedule":                  "X | w X w w w w w | X X w w X w w w w w | . . . . . X w",
-	"backup schedule --off":            "X | w X w w w w w | X X w w X w w w w w | . . . . . X w",
-	"adopt":                            "X | . . . . . . . | X X . . . . . . . . | . . . . . . .",
-	"adopt --undo":                     "X | . . . . . . . | X X . X . . . . . . | . . . . . X X",
-	OtherVerb:                          "X | w w w w w w w | X X w w w w w w w w | . . . . . w w",
-	OtherRepair:                        "X | w w w w w w w | w . w w w w w w w w | . . . . . w w",
-}
-
-// Verbs returns the verbs that have a row, sorted.
-func Verbs() []string { return slices.Sorted(maps.Keys(table)) }
-
-// Row returns a verb's actions by State, or nil.
-func Row(verb string) (row []Action) {
-	for cell := range strings.FieldsSeq(strings.ReplaceAll(table[verb], "|", "")) {
-		row = append(row, Action(cell))
-	}
-	return row
-}
-
-// Finding is a state that the cluster is in.
-type Finding struct {
-	State State
-	What  string // the state in words, without advice
-	// Text is a sentence for status and for warnings. It ends with what to run.
-	Text    string
-	Command advice.Command // leads on
-	// Ways says how to go on with an inventory that differs from the cluster.
-	Ways    advice.Text
-	Refusal error
-}
-
-// Admission is the table's answer for one verb.
-type Admission struct {
-	Found
-	Warnings []string
-	// Refusal ends the verb at once.
-	Refusal error
-	// Limit is the first state in which the verb is Limited, or nil.
-	Limit *Finding
-	// ShortOfMaster is the refusal for work that needs the master that is out of service, or takes another one down.
-	ShortOfMaster error
-}
-
-// Admit looks a verb up. One that resumes an interrupted run is not held up by the operations after
-// that: otherwise two of them could each refuse the other's command.
-func Admit(verb string, found Found) Admission {
-	a, row, resumes := Admission{Found: found}, Row(verb), false
-	for _, f := range found.Findings {
-		switch action := row[f.State]; {
-		case action == Runs:
-		case action == Resumes:
-			resumes = resumes || f.State.Interrupted()
-		case f.State == MasterOut && action == Limited: // the session decides, since the verb may be about that master
-			a.Warnings, a.ShortOfMaster = append(a.Warnings, f.Text), f.Refusal
-		case action == Warns, resumes && action == Refuses:
-			a.Warnings = append(a.Warnings, f.Text)
-		case action == Limited:
-			if a.Limit == nil && !resumes {
-				a.Limit = &f
-			}
-		default:
-			a.Refusal = found.refusal(verb, f)
-			return a
-		}
-	}
-	return a
-}
-
-// refusal does not send a repair to a migration, which needs the master that is to be repaired.
-func (found Found) refusal(verb string, f Finding) error {
-	if first := found.Findings[0]; first.State == OtherAddresses && f.State == OtherEndpoint { // the endpoint may move with the hosts
-		return first.Refusal
-	}
-	var conflict *failure.ConflictError
-	if verb == "migrate addresses" && f.State >= OtherNetworks && f.State <= OtherPodNetwork {
-		return found.OnlyAddresses(f.Refusal)
-	}
-	ahead := f.State >= OtherEndpoint && f.State <= OtherPodNetwork && found.Applied != nil && found.Superseded == nil && !found.Has(AddIPv6)
-	if !ahead || !slices.Contains([]string{"replace", "recover", "remove", "start", "maintenance end"}, verb) || !errors.As(f.Refusal, &conflict) {
-		return f.Refusal
-	}
-	return &failure.ConflictError{
-		What: conflict.What, Why: conflict.Why,
-		Run: applied.PrintCommand + " > current.yaml, and " + verb + " with that file\n     with all masters at work: " + conflict.Run,
-	}
-}
-
-// NeedsAPI reports whether the verb cares for the states that only the API shows.
-func NeedsAPI(verb string) bool {
-	row := Row(verb)
-	return row[AddIPv6] != Runs || row[MoveToCilium] != Runs || row[OtherPodNetwork] != Runs
+func duringNetworkChange(heading string) column {
+	return column{heading, []rule{
+		leadsOn("migrate network"),
+		runs("reset", "certs turn").and(adoption...),
+		limited("apply").because(onlyMends),
+		limited("replace", "recover").because(onlyJoins),
+		refuses("migrate endpoint", "certs rotate-ca").and(upgrades...).because(secondChange),
+		refuses("maintenance begin", "shutdown").because(stopsHosts),
+	}, warns()}
 }

@@ -1,6 +1,7 @@
 package gatekeeper
 
 import (
+	"cmp"
 	"errors"
 	"flag"
 	"fmt"
@@ -23,7 +24,7 @@ func TestEveryVerbHasEveryCell(t *testing.T) {
 		}
 	}
 	for s := range States {
-		if kinds[s] == "" || headings[s] == "" {
+		if kinds[s] == "" || table[s].heading == "" {
 			t.Errorf("state %d has no name", s)
 		}
 	}
@@ -31,11 +32,12 @@ func TestEveryVerbHasEveryCell(t *testing.T) {
 
 // A verb without a row would get the lenient one of other programs' workflows.
 func TestEveryWorkflowHasARow(t *testing.T) {
-	declares := regexp.MustCompile(`(?:session\.Workflow\{Verb: |node\.OnRunningCluster\()([^,]+),`)
+	declares := regexp.MustCompile(`(?:session\.Workflow\{Verb: |node\.OnRunningCluster\(|return onMembers\(|:= onMembers\()([^,]+),`)
 	computed := map[string][]string{
 		"members: o.verb()":      {"remove", "replace"},
 		"upgrade: o.Step.verb()": {"upgrade", "upgrade --reversible", "upgrade back", "upgrade finalize"},
 		"rotate: k.verb":         {"certs rotate-encryption-key", "certs rotate-service-account-key"},
+		"maintain: verb":         nil,
 		"node: verb":             nil, // OnRunningCluster itself
 	}
 	sources := map[string]string{} // by directory
@@ -126,35 +128,70 @@ func TestAdmit(t *testing.T) {
 	}
 }
 
-var (
-	words    = map[Action]string{Runs: "runs", Warns: "warns", Resumes: "**leads on**", Limited: "limited", Refuses: "refuses"}
-	headings = [States]string{
-		"Newer release", "Addresses", "Former endpoint", "Endpoint", "Balancers", "Networks", "Pod network", "Unlisted master",
-		"Addresses", "Restore", "Reset", "Shutdown", "Upgrade", "CA finish", "Endpoint", "IPv6", "Cilium", "Reboot",
-		"CAs", "Endpoint", "Key for Secrets", "Key for tokens", "Reversible upgrade", "Master out of service", "Other host out of service",
+func TestEachRefusalHasItsReason(t *testing.T) {
+	for s, c := range table {
+		var named []string
+		for _, r := range append(slices.Clone(c.rules), c.otherwise) {
+			if restricts := r.action == Refuses || r.action == Limited; restricts != (r.why != "") {
+				t.Errorf("%s: %q %s, with the reason %q", State(s), r.verbs, words[r.action], r.why)
+			}
+			for _, verb := range r.verbs {
+				if slices.Contains(named, verb) || !slices.Contains(verbs, verb) {
+					t.Errorf("%s: %q is named twice, or is no verb", State(s), verb)
+				}
+				named = append(named, verb)
+			}
+		}
 	}
-)
+}
 
-// markdown shows the columns from first up to end. Verbs with the same cells share a line.
-func markdown(first, end State) string {
-	var order []string
-	verbs := map[string][]string{}
-	for _, verb := range Verbs() {
-		if verb == OtherVerb || verb == OtherRepair {
-			continue
-		}
-		cells := ""
-		for _, a := range Row(verb)[first:end] {
-			cells += " " + words[a] + " |"
-		}
-		if verbs[cells] == nil {
-			order = append(order, cells)
-		}
-		verbs[cells] = append(verbs[cells], strings.Replace("`"+verb+"`", "`certs turn`", "the timer that renews certificates", 1))
+// Each exception would lose data or quorum. A difference needs none: the current inventory is always at hand.
+func TestNoOperationKeepsTheRepairsOut(t *testing.T) {
+	exceptions := map[string][]State{
+		"apply":              {AddressChange, Restore},
+		"maintenance end":    {Reset},
+		"etcd alarms disarm": nil,
+		"etcd defragment":    {AddressChange, Restore},
 	}
-	text := "| Verb | " + strings.Join(headings[first:end], " | ") + " |\n|" + strings.Repeat("---|", int(end-first)+1) + "\n"
-	for _, cells := range order {
-		text += "| " + strings.Join(verbs[cells], ", ") + " |" + cells + "\n"
+	for verb, except := range exceptions {
+		for s := AddressChange; s < States; s++ {
+			if refused := Admit(verb, in(s)).Refusal != nil; refused != slices.Contains(except, s) {
+				t.Errorf("%s in the state %s: refused is %t", verb, s, refused)
+			}
+		}
+	}
+}
+
+var words = map[Action]string{Runs: "Runs", Warns: "Warns", Resumes: "Leads on", Limited: "Limited", Refuses: "Refuses"}
+
+// listed leaves out the verbs of other programs, and names the upgrades as one.
+func listed(verbs []string) string {
+	var names []string
+	for _, verb := range verbs {
+		switch {
+		case verb == OtherVerb, verb == OtherRepair, slices.Contains(upgrades[1:], verb), verb == schedules[1]:
+		case verb == "certs turn":
+			names = append(names, "the renewal timer")
+		default:
+			names = append(names, "`"+verb+"`")
+		}
+	}
+	return strings.Join(names, ", ")
+}
+
+// markdown shows the states from first up to end. Each has a line, and one more for each rule with a reason.
+func markdown(first, end State) (text string) {
+	for _, c := range table[first:end] {
+		var plain, reasoned []string
+		for _, r := range append(slices.Clone(c.rules), c.otherwise) {
+			sentence := fmt.Sprintf("%s: %s.", words[r.action], cmp.Or(listed(r.verbs), "any verb that is not named"))
+			if r.why == "" {
+				plain = append(plain, sentence)
+			} else {
+				reasoned = append(reasoned, fmt.Sprintf("  - %s %s%s.\n", sentence, strings.ToUpper(r.why[:1]), r.why[1:]))
+			}
+		}
+		text += fmt.Sprintf("- **%s.** %s\n%s", c.heading, strings.Join(plain, " "), strings.Join(reasoned, ""))
 	}
 	return text
 }

@@ -1,0 +1,143 @@
+package apply
+
+import (
+	"context"
+	"slices"
+
+	corev1 "k8s.io/api/core/v1"
+
+	"github.com/ha-install/ha-install/inventory"
+	"github.com/ha-install/ha-install/provision/gate"
+	"github.com/ha-install/ha-install/provision/host"
+	"github.com/ha-install/ha-install/provision/internal/gatekeeper"
+	"github.com/ha-install/ha-install/provision/internal/staticpod"
+	"github.com/ha-install/ha-install/provision/kube"
+	"github.com/ha-install/ha-install/provision/node"
+	"github.com/ha-install/ha-install/provision/phase"
+	"github.com/ha-install/ha-install/provision/system"
+	"github.com/ha-install/ha-install/templates"
+	"github.com/ha-install/ha-install/templates/timing"
+)
+
+// repairs cannot wait for their usual steps: those of a master, because the usual steps begin with proofs that
+// all masters work, and all while the gatekeeper limits the run. They need neither quorum nor the API.
+type repairs struct {
+	steps []phase.Stage // for one host each
+	joins bool          // a limited run needs the steps of joinOnly, which also set the balancers up
+}
+
+func (r repairs) stages() []phase.Stage {
+	if len(r.steps) == 0 {
+		return nil
+	}
+	return []phase.Stage{phase.Together(r.steps...)}
+}
+
+// otherNetwork reports whether the run is limited by an inventory that is ahead of the cluster's network.
+func otherNetwork(k *node.Kit) bool {
+	limit := k.Admission().Limit
+	return limit != nil && !limit.State.Unfinished()
+}
+
+func findRepairs(ctx context.Context, k *node.Kit, nodes map[string]*corev1.Node) (r repairs) {
+	if otherNetwork(k) {
+		for _, ih := range findSick(ctx, k, k.Cluster.Nodes()) { // systemd starts a daemon again by itself
+			r.steps = append(r.steps, phase.One(renamed(node.InstallSoftware(k, ih))))
+		}
+		return r
+	}
+	suspects := slices.DeleteFunc(k.Cluster.ControlPlanes(), func(ih inventory.Host) bool {
+		return nodes[ih.Name] != nil && kube.NodeState(nodes[ih.Name]) == "Ready"
+	})
+	if k.Admission().Limit != nil {
+		suspects, r.joins = k.Cluster.Nodes(), len(bareMasters(k)) > 0 || hasDeadBalancer(ctx, k)
+	}
+	sick := findSick(ctx, k, suspects)
+	for _, ih := range sick {
+		r.steps = append(r.steps, mend(k, ih))
+	}
+	if k.Admission().Has(gatekeeper.Upgrade) { // the inventory's images may not be those of a master's manifests
+		return r
+	}
+	for _, ih := range withStoppedPods(ctx, k) {
+		if !slices.Contains(inventory.HostNames(sick), ih.Name) {
+			r.steps = append(r.steps, phase.One(renamed(node.Images(k, ih))))
+		}
+	}
+	return r
+}
+
+// findSick returns those of the nodes in service whose kubelet or containerd is down, and lacks a program or a file.
+// A daemon that is only stopped does not count: an interrupted operation may have stopped it on purpose.
+func findSick(ctx context.Context, k *node.Kit, nodes []inventory.Host) []inventory.Host {
+	return whose(ctx, k, nodes, func(ctx context.Context, ih inventory.Host, h host.Host) (bool, error) {
+		units, err := system.ReadUnits(ctx, h, "kubelet", "containerd")
+		if err != nil || !k.Facts[ih.Name].Node || units[0].Active && units[1].Active {
+			return false, err
+		}
+		if installed, err := node.InstallSoftware(k, ih).Done(ctx); err != nil || !installed {
+			return err == nil, err
+		}
+		if otherNetwork(k) { // the inventory's files are not those that the node needs now
+			return false, nil
+		}
+		return lacksFile(ctx, k, ih)
+	})
+}
+
+func lacksFile(ctx context.Context, k *node.Kit, ih inventory.Host) (bool, error) {
+	h, files, err := node.Files(ctx, k, ih, templates.AuthenticationPath)
+	if err != nil {
+		return false, err
+	}
+	var paths []string
+	for _, f := range files {
+		paths = append(paths, f.Path)
+	}
+	seen, err := h.Stat(ctx, paths...)
+	return err == nil && len(seen) < len(paths), err
+}
+
+// hasDeadBalancer reports whether a host that was set up as a balancer runs no HAProxy.
+func hasDeadBalancer(ctx context.Context, k *node.Kit) bool {
+	dead, _ := k.Where(ctx, k.Remaining(k.Cluster.Balancers()), func(ctx context.Context, ih inventory.Host, h host.Host) (bool, error) {
+		active, err := system.UnitActive(ctx, h, "haproxy")
+		return err == nil && !active && k.Facts[ih.Name].Balances, err
+	})
+	return len(dead) > 0
+}
+
+// mend gives a sick node what its daemons lack, and starts those. It replaces no program that is there.
+func mend(k *node.Kit, ih inventory.Host) phase.Stage {
+	files := renamed(node.Reconfigure(k, ih, templates.AuthenticationPath))
+	files.Gate, files.GateTimeout = []phase.Check{gate.KubeletHealthy(k.Session, ih)}, timing.RestartTimeout
+	return phase.Chain(renamed(node.InstallSoftware(k, ih)), files)
+}
+
+// renamed keeps a step apart from its usual place in the same run.
+func renamed(p phase.Phase) phase.Phase {
+	p.Name = "repair-" + p.Name
+	return p
+}
+
+// withStoppedPods returns the masters on which a static pod has no process, and an image is missing.
+func withStoppedPods(ctx context.Context, k *node.Kit) []inventory.Host {
+	return whose(ctx, k, k.Cluster.ControlPlanes(), func(ctx context.Context, ih inventory.Host, h host.Host) (bool, error) {
+		pods, err := staticpod.Read(phase.Reusing(ctx), h, ih)
+		if err != nil || len(pods.Down()) == 0 {
+			return false, err
+		}
+		if runs, err := system.UnitActive(ctx, h, "containerd"); err != nil || !runs { // ctr would wait for it
+			return false, err
+		}
+		loaded, err := node.Images(k, ih).Done(ctx)
+		return err == nil && !loaded, err
+	})
+}
+
+// whose returns the nodes in service for which is holds. The usual steps report one that cannot be asked.
+func whose(ctx context.Context, k *node.Kit, nodes []inventory.Host, is func(context.Context, inventory.Host, host.Host) (bool, error)) []inventory.Host {
+	running, _ := k.SplitByInService(k.Remaining(nodes))
+	names, _ := k.Where(ctx, running, is)
+	return slices.DeleteFunc(running, func(ih inventory.Host) bool { return !slices.Contains(names, ih.Name) })
+}
