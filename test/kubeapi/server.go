@@ -31,7 +31,8 @@ type Server struct {
 	React func(verb, resource, namespace, name string)
 
 	// Metrics is what /metrics answers.
-	Metrics string
+	Metrics   string
+	LockedOut bool // see forbids
 
 	mu      sync.Mutex
 	objects map[key]Object          // what is stored is never changed
@@ -239,7 +240,7 @@ func (s *Server) serve(w http.ResponseWriter, r *http.Request) (string, key, boo
 		}
 		return http.MethodDelete, at, s.evict(w, r, at)
 	}
-	if s.discover(w, r.URL.Path) {
+	if s.discover(w, r.URL.Path) || s.forbids(w) {
 		return "", key{}, false
 	}
 	at, ok := parse(r.URL.Path)

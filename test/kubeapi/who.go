@@ -15,3 +15,11 @@ func userOf(r *http.Request) Object {
 	}
 	return user
 }
+
+// forbids answers for the authorizer while LockedOut is set, as without the binding kubeadm:cluster-admins.
+func (s *Server) forbids(w http.ResponseWriter) bool {
+	if s.LockedOut {
+		status(w, http.StatusForbidden, "Forbidden", `the resource is forbidden: User "kubernetes-admin" cannot use it`)
+	}
+	return s.LockedOut
+}

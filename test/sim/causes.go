@@ -1,27 +1,18 @@
 package sim
 
-import (
-	"maps"
-	"slices"
-	"strings"
-)
-
 const imagePullFails = "Error syncing pod, skipping: ErrImagePull"
 
-// EndWithoutImage takes a static pod's image, and ends the pod. The kubelet starts it again once the image is back.
+// EndWithoutImage takes the sandboxes' image, and ends a static pod. The kubelet starts it again once the image is back.
 func (h *Host) EndWithoutImage(component string) {
 	h.Says(component, imagePullFails)
 	h.w.mu.Lock()
 	defer h.w.mu.Unlock()
-	maps.DeleteFunc(h.Images, func(ref, _ string) bool { return isImageOf(component, ref) })
+	delete(h.Images, PauseImage)
 	h.closeTunnels()
 }
 
-func isImageOf(component, ref string) bool { return strings.Contains(ref, "/"+component+":") }
-
 func (h *Host) waitsForImage(component string) bool {
-	return string(h.Files[wordsDir+component].Content) == imagePullFails &&
-		!slices.ContainsFunc(slices.Collect(maps.Keys(h.Images)), func(ref string) bool { return isImageOf(component, ref) })
+	return string(h.Files[wordsDir+component].Content) == imagePullFails && h.Images[PauseImage] == ""
 }
 
 // lacksProgram reports whether systemd tries in vain to start a daemon of a damaged host.
@@ -29,4 +20,11 @@ func (h *Host) lacksProgram(daemon string) bool {
 	u := h.Units[daemon+".service"]
 	_, there := h.Files[ProgramFile(daemon)]
 	return u != nil && u.retries && !there && h.Packages[daemon] == ""
+}
+
+// DisarmCorrupt does what etcdctl alarm disarm does to a CORRUPT alarm.
+func (w *World) DisarmCorrupt() {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	w.etcd.space.other = 0
 }

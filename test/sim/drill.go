@@ -106,6 +106,9 @@ func (h *Host) mend() {
 // hit reports whether a fault keeps a component from running.
 func (h *Host) hit(component string) bool {
 	f := h.failing
+	if h.waitsForImage(component) {
+		return true
+	}
 	return h.crashes(component) || f != nil && (f.kind == "master" || f.process != "" && strings.HasPrefix(component, f.process) || component == "kubelet" && f.kind == "component")
 }
 

@@ -1,6 +1,7 @@
 package walk
 
 import (
+	"cmp"
 	"slices"
 	"strings"
 
@@ -83,6 +84,9 @@ func (o *Operator) offAmong(hosts []inventory.Host) []string {
 
 // follow runs a command, with its placeholders filled in. It returns the one that a refusal names, or "".
 func (o *Operator) follow(line string) string {
+	if first, second, both := strings.Cut(line, " && "); both {
+		return cmp.Or(o.follow(first), second)
+	}
 	if line = strings.Replace(line, " --plan", "", 1); strings.HasPrefix(line, "ha-install recover") && !strings.Contains(line, "--lost") && len(o.off()) > 0 {
 		line += " --lost " + strings.Join(o.off(), ",")
 	}
@@ -120,6 +124,10 @@ func (o *Operator) follow(line string) string {
 		if strings.HasPrefix(line, "ha-install upgrade") {
 			return NextAfter(err.Error())
 		}
+		return line
+	}
+	if v := toVersion.FindStringSubmatch(run); v != nil { // --to would need the bundle of that version, too
+		o.Edit(func(c *inventory.Cluster) { c.Spec.Kubernetes.Version = v[1] })
 		return line
 	}
 	if strings.HasPrefix(run, "ha-install inventory") {

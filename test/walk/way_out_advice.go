@@ -12,6 +12,7 @@ var (
 	printed        = regexp.MustCompile(`ha-install [a-z][-a-z ]*?(?: --(?:with|lost|way) \S+| --[a-z]+)* INVENTORY(?: --from [^\s,]+)?(?: (?:cp|w|lb)-\d+)*`)
 	placeholder    = regexp.MustCompile(`NEWHOST\w*`)
 	runningVersion = regexp.MustCompile(`set spec.kubernetes.version to (v[\d.]+\d)`)
+	toVersion      = regexp.MustCompile(`^ha-install upgrade finalize --to (v\S+)`)
 	toUnlist       = regexp.MustCompile(`delete (.*?) from the inventory`)
 	toDelete       = regexp.MustCompile(`kubectl delete node((?: (?:cp|w)-\d+)+)`)
 	moreFlags      = regexp.MustCompile(`the same command with (--lost \S+|--accept-data-loss)`)
