@@ -102,14 +102,17 @@ type verbReference struct {
 	flags    *pflag.FlagSet // those that several verbs have alike
 }
 
-// explainedIn has the verbs whose page says all that their help does. The reference links there instead of repeating it.
+// explainedIn has the verbs whose page covers what their help describes. The reference links there instead of repeating it.
 var explainedIn = map[string]string{
 	"adopt":                            "adopt.md",
 	"apply":                            "install.md",
+	"certs renew":                      "certificates.md#renewing-certificates",
 	"certs rotate-ca":                  "certificates.md#new-cas",
 	"certs rotate-encryption-key":      "keys.md#the-key-for-secrets",
 	"certs rotate-service-account-key": "keys.md#the-key-for-service-accounts",
+	"drill":                            "drill.md",
 	"etcd alarms disarm":               "etcd.md#the-database-is-full",
+	"etcd defragment":                  "etcd.md#defragmenting",
 	"init":                             "inventory.md",
 	"inventory":                        "unfinished.md#the-cluster-knows-its-inventory",
 	"maintenance begin":                "maintenance.md#take-a-host-out-of-service",
@@ -120,9 +123,12 @@ var explainedIn = map[string]string{
 	"plan":                             "runs.md",
 	"reboot":                           "maintenance.md#reboots-and-system-updates",
 	"recover":                          "recovery.md#quorum-is-lost",
+	"remove":                           "install.md#removing-hosts",
 	"replace":                          "recovery.md#a-master-is-lost",
+	"restore":                          "recovery.md#back-to-a-backup",
 	"shutdown":                         "maintenance.md#shut-the-cluster-down",
 	"start":                            "maintenance.md#start-it-again",
+	"status":                           "status.md",
 	"upgrade":                          "upgrade.md",
 }
 
@@ -254,7 +260,11 @@ func (r verbReference) section(c *cobra.Command) string {
 	help = strings.TrimSpace(help)
 	page, explained := explainedIn[verbName(c)]
 	if explained {
+		_, fields, hasJSON := strings.Cut(help, "-o json prints one object")
 		help = c.Short + "."
+		if hasJSON { // no page describes the fields
+			help += "\n\n-o json prints one object" + fields
+		}
 		links = slices.Insert(links, 0, "[How to use it]("+page+")")
 	}
 	if _, arguments, found := strings.Cut(c.Use, " "); found {

@@ -162,7 +162,7 @@ func TestNoOperationKeepsTheRepairsOut(t *testing.T) {
 	}
 }
 
-var words = map[Action]string{Runs: "Runs", Warns: "Warns", Resumes: "Leads on", Limited: "Limited", Refuses: "Refuses"}
+var words = map[Action]string{Runs: "Runs", Warns: "Warns", Resumes: "Next command", Limited: "Limited", Refuses: "Refuses"}
 
 // listed leaves out the verbs of other programs, and names the upgrades as one.
 func listed(verbs []string) string {
