@@ -190,6 +190,8 @@ func (d hostDiagnosis) explain(component diagnose.Component, symptom string) (Ca
 	switch {
 	case !f.Installed:
 		return d.notInstalled(f), true
+	case f.Kind == diagnose.Dependency && component == diagnose.Kubelet && d.h.Containerd == "" && !d.st.adopted: // containerd has no unit
+		return d.notInstalled(f), true
 	case f.Kind == diagnose.Dependency:
 		return Cause{}, false
 	case f.Kind != "":

@@ -13,6 +13,7 @@ import (
 const (
 	kubeletUnit    = "kubelet.service"
 	containerdUnit = "containerd.service"
+	kubeletConf    = "/etc/kubernetes/kubelet.conf"
 )
 
 // Damage takes one item of its declaration from a host, by the item's kind and name. What runs there goes on
@@ -107,9 +108,9 @@ func (w *World) Crash(name, unit string) {
 // lacksToRun reports whether a daemon of a damaged host would exit at once.
 func (h *Host) lacksToRun(unit string) bool {
 	needs := map[string][]string{
-		kubeletUnit:    {ProgramFile("kubelet"), "/etc/kubernetes/kubelet.conf"},
+		kubeletUnit:    {ProgramFile("kubelet"), kubeletConf},
 		containerdUnit: {ProgramFile("containerd")},
-		haproxyUnit:    {"/etc/haproxy/haproxy.cfg", "/etc/haproxy/kubernetes-ca.crt"},
+		haproxyUnit:    {haproxyConfig, "/etc/haproxy/kubernetes-ca.crt"},
 	}
 	gone := func(file string) bool { return h.Files[file].Content == nil }
 	return h.damaged && (slices.ContainsFunc(needs[unit], gone) || unit == kubeletUnit && !h.active(containerdUnit))
@@ -123,6 +124,24 @@ func (h *Host) failToStart(argv []string, unit string) error {
 		return nil
 	}
 	return h.failure(argv, 1, "Job for "+unit+" failed because the control process exited with error code.")
+}
+
+// complaint is what a daemon says that exits for lack of a file or of its runtime.
+func (h *Host) complaint(unit string) string {
+	const failed = `E0101 00:00:00.000000 9 run.go:72] "command failed" err="failed to run Kubelet: `
+	switch u := h.Units[unit]; {
+	case u == nil || !u.retries:
+		return ""
+	case unit == haproxyUnit && h.Files[haproxyConfig].Content == nil:
+		return "[ALERT]    (9) : config : Cannot open configuration file/directory " + haproxyConfig + " : No such file or directory"
+	case unit == haproxyUnit:
+		return "[ALERT]    (9) : config : Fatal errors found in configuration."
+	case unit == kubeletUnit && h.Files[kubeletConf].Content == nil:
+		return failed + `unable to load bootstrap kubeconfig: stat /etc/kubernetes/bootstrap-kubelet.conf: no such file or directory"`
+	case unit == kubeletUnit:
+		return failed + `validate service connection: dial unix /run/containerd/containerd.sock: connect: no such file or directory"`
+	}
+	return ""
 }
 
 // restarts is systemd's NRestarts of the kubelet.

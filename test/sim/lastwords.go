@@ -69,7 +69,7 @@ func (h *Host) wordsOf(component string) string {
 	case component == "kubelet" && h.KubeletDies > 0:
 		return `E0101 00:00:00.000000 9 run.go:72] "command failed" err="failed to run Kubelet: it broke"`
 	}
-	return ""
+	return h.complaint(component + ".service")
 }
 
 func (h *Host) refusesVersion() bool { return h.DoesNotStart != "" && h.DoesNotStart == h.apiRuns }

@@ -1,6 +1,8 @@
 package walk
 
 import (
+	"fmt"
+	"path"
 	"regexp"
 	"slices"
 	"strings"
@@ -11,6 +13,7 @@ import (
 	"github.com/ha-install/ha-install/provision/node"
 	"github.com/ha-install/ha-install/provision/status"
 	"github.com/ha-install/ha-install/templates"
+	"github.com/ha-install/ha-install/test/clusters"
 	"github.com/ha-install/ha-install/test/sim"
 )
 
@@ -53,6 +56,34 @@ func TestEachDeclaredItemIsMissedAndBroughtBack(t *testing.T) {
 				}
 			}
 		}})
+	}
+	takeAll(t, rows)
+}
+
+func TestEachDeclaredItemThatABootNeedsIsBroughtBackAfterOne(t *testing.T) {
+	t.Parallel()
+	var rows []sequence
+	c := threeMasters.inventory()
+	for _, name := range []string{"lb-2", "cp-2", "w-1"} {
+		items, err := status.Declared(c, clusters.Host(c, name))
+		if err != nil {
+			t.Fatal(err)
+		}
+		for _, item := range items {
+			// The simulator's pods start without images, and one file stands for containerd and its helpers.
+			standsIn := item.Kind == "program" && path.Base(sim.ProgramFile(item.Name)) != item.Name
+			if !item.Vital || item.Kind == "image" || standsIn {
+				continue
+			}
+			rows = append(rows, sequence{fmt.Sprint(name, " ", item.Kind, " ", path.Base(item.Name)), threeMasters, func(t *testing.T, o *Operator) {
+				if err := o.Damage(name, string(item.Kind), item.Name); err != nil {
+					t.Fatal(err)
+				}
+				o.PowerOff(name)
+				o.PowerOn(name)
+				o.mendByHand()
+			}})
+		}
 	}
 	takeAll(t, rows)
 }
