@@ -9,6 +9,7 @@ import (
 	"github.com/ha-install/ha-install/provision/etcd"
 	"github.com/ha-install/ha-install/provision/gate"
 	"github.com/ha-install/ha-install/provision/host"
+	"github.com/ha-install/ha-install/provision/internal/spare"
 	"github.com/ha-install/ha-install/provision/node"
 	"github.com/ha-install/ha-install/provision/phase"
 	"github.com/ha-install/ha-install/provision/quorum"
@@ -34,6 +35,10 @@ func (r Rollout) Stages(ctx context.Context, k *node.Kit) ([]phase.Stage, error)
 		return Standing{Down: gate.APIReady(k.Session, ih).Run(ctx) != nil, Interrupted: owed}, err
 	})
 	if err != nil {
+		return nil, err
+	}
+	restarting := slices.DeleteFunc(slices.Clone(masters), func(ih inventory.Host) bool { return len(r.Files[ih.Name]) == 0 })
+	if err := spare.RequirePrograms(ctx, k.Session, restarting); err != nil {
 		return nil, err
 	}
 	v := k.Etcd.Probe(ctx, etcd.Options{ReadOnly: true})

@@ -12,6 +12,7 @@ import (
 	"github.com/ha-install/ha-install/provision/host"
 	"github.com/ha-install/ha-install/provision/internal/fetch"
 	"github.com/ha-install/ha-install/provision/internal/rehearse"
+	"github.com/ha-install/ha-install/provision/internal/spare"
 	"github.com/ha-install/ha-install/provision/phase"
 	"github.com/ha-install/ha-install/provision/session"
 	"github.com/ha-install/ha-install/provision/status"
@@ -89,8 +90,13 @@ func (r *rollingReboot) canComeBack() phase.Check {
 	}
 	masters := slices.DeleteFunc(r.waiting(), func(ih inventory.Host) bool { return !isMaster(ih) || !r.Facts[ih.Name].Marker.Established })
 	return phase.Check{Name: "tunnels and certificates", Run: func(ctx context.Context) error {
-		return phase.Join(r.RequireTunnels(ctx, checked), status.RequireWholeCertificates(ctx, r.Session, masters, nil, status.ToStart|status.ToAskAPI),
-			status.RequireBootable(ctx, r.Session, r.waiting()))
+		bootable := status.RequireBootable(ctx, r.Session, r.waiting())
+		if bootable == nil { // that asks only for what the running daemons need
+			inService, _ := r.SplitByInService(r.waiting())
+			bootable = spare.RequirePrograms(ctx, r.Session, inService)
+		}
+		certificates := status.RequireWholeCertificates(ctx, r.Session, masters, nil, status.ToStart|status.ToAskAPI)
+		return phase.Join(r.RequireTunnels(ctx, checked), certificates, bootable)
 	}}
 }
 

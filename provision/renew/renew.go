@@ -6,6 +6,7 @@ import (
 	"github.com/ha-install/ha-install/provision/balancer"
 	"github.com/ha-install/ha-install/provision/controlplane"
 	"github.com/ha-install/ha-install/provision/internal/rehearse"
+	"github.com/ha-install/ha-install/provision/internal/spare"
 	"github.com/ha-install/ha-install/provision/node"
 	"github.com/ha-install/ha-install/provision/phase"
 	"github.com/ha-install/ha-install/provision/session"
@@ -35,7 +36,9 @@ func (r *renewal) stages() []phase.Stage {
 
 	var stages []phase.Stage
 	if len(due) > 0 && len(expired) == 0 && r.filesOnly == nil { // nothing may hold up a repair
-		stages = append(stages, phase.One(rehearse.Phase(r.Session, rehearse.Work{Checks: []phase.Check{controlplane.NoStrayManifests(r.Session)}})))
+		programs := phase.Check{Name: "the programs", Run: func(ctx context.Context) error { return spare.RequirePrograms(ctx, r.Session, due) }}
+		work := rehearse.Work{Checks: []phase.Check{controlplane.NoStrayManifests(r.Session), programs}}
+		stages = append(stages, phase.One(rehearse.Phase(r.Session, work)))
 	}
 	stages = append(stages, phase.One(node.EnsureSecrets(r.Kit)), phase.InParallel(due, r.backUpFiles))
 	if damaged := r.hostsWhere(masters, func(n hostRenewal) bool { return len(n.damaged) > 0 }); len(damaged) > 0 {

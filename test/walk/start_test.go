@@ -54,7 +54,7 @@ func (o *Operator) lose(name, program string) {
 func TestStartFinishesWithTheSoundHosts(t *testing.T) {
 	t.Parallel()
 	var all []sequence
-	for _, fault := range [][2]string{{"w-1", "kubelet"}, {"w-1", "containerd"}, {"lb-2", "haproxy"}} {
+	for _, fault := range [][2]string{{"w-1", "kubelet"}, {"w-1", "containerd"}, {"cp-1", "kubelet"}, {"cp-3", "containerd"}, {"lb-2", "haproxy"}} {
 		name, program := fault[0], fault[1]
 		all = append(all, sequence{name + " has no " + program, threeMasters, func(t *testing.T, o *Operator) {
 			o.must(shutDown)

@@ -6,10 +6,13 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
+	"slices"
 	"strings"
 	"time"
 
 	"github.com/ha-install/ha-install/inventory"
+	"github.com/ha-install/ha-install/provision/failure"
 	"github.com/ha-install/ha-install/provision/host"
 	"github.com/ha-install/ha-install/provision/internal/declared"
 	"github.com/ha-install/ha-install/provision/internal/diagnose"
@@ -94,7 +97,28 @@ type defect string
 
 func (d defect) Error() string { return string(d) }
 
-func cannotRun(ctx context.Context, h host.Reader, daemons []diagnose.Component, programs []string) error {
+// RequirePrograms refuses a change that restarts the hosts' daemons while one of those has no program. What
+// still runs on such a host would not come back.
+func RequirePrograms(ctx context.Context, s *session.Session, hosts []inventory.Host) error {
+	lacking := askAll(ctx, s, hosts, func(ctx context.Context, ih inventory.Host, h host.Host) error {
+		return lacksProgram(ctx, h, slices.DeleteFunc(programsOf(s.Cluster, ih), func(name string) bool { return name == "kubeadm" }))
+	})
+	var reasons []string
+	for _, name := range slices.Sorted(maps.Keys(lacking)) {
+		if _, certain := errors.AsType[defect](lacking[name]); certain { // the steps report a host that does not answer
+			reasons = append(reasons, name+": "+lacking[name].Error())
+		}
+	}
+	if len(reasons) == 0 {
+		return nil
+	}
+	return &failure.ConflictError{
+		What: "hosts would not work after a restart", Why: strings.Join(reasons, "\n     "),
+		Run: "ha-install status INVENTORY, which names the repair; then the same command again",
+	}
+}
+
+func lacksProgram(ctx context.Context, h host.Reader, programs []string) error {
 	argv := append([]string{"sh", "-c", declared.SoftwareScript, "ha-install-software", "no"}, programs...)
 	out, err := h.Query(ctx, argv...)
 	if err != nil {
@@ -104,6 +128,13 @@ func cannotRun(ctx context.Context, h host.Reader, daemons []diagnose.Component,
 		if name, lacks := strings.CutPrefix(strings.TrimSpace(line), "lacks "); lacks {
 			return defect("the program " + name + " is missing")
 		}
+	}
+	return nil
+}
+
+func cannotRun(ctx context.Context, h host.Reader, daemons []diagnose.Component, programs []string) error {
+	if err := lacksProgram(ctx, h, programs); err != nil {
+		return err
 	}
 	findings, err := diagnose.Read(ctx, h, daemons...)
 	for _, f := range findings {
