@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"cmp"
 	"crypto/x509"
+	"errors"
 	"fmt"
 	"slices"
 	"time"
@@ -80,7 +81,7 @@ func List(files []File, seen Seen, now time.Time, within time.Duration) ([]Certi
 		}
 		parsed, err := cert.ParseCertsPEM(found.PEM)
 		if err != nil {
-			bad = append(bad, fmt.Errorf("%s: no certificate in it", f.Path))
+			bad = append(bad, unreadableError(f.Path))
 			continue
 		}
 		for i, p := range parsed {
@@ -94,6 +95,17 @@ func List(files []File, seen Seen, now time.Time, within time.Duration) ([]Certi
 		}
 	}
 	return all, bad
+}
+
+// unreadableError is the path of a file without a certificate.
+type unreadableError string
+
+func (e unreadableError) Error() string { return string(e) + ": no certificate in it" }
+
+// UnreadableFile returns the path that one of List's errors is about.
+func UnreadableFile(err error) string {
+	path, _ := errors.AsType[unreadableError](err)
+	return string(path)
 }
 
 func describe(p *x509.Certificate) Certificate {

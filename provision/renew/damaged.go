@@ -4,7 +4,6 @@ import (
 	"context"
 	_ "embed"
 	"slices"
-	"strings"
 
 	"github.com/ha-install/ha-install/inventory"
 	"github.com/ha-install/ha-install/provision/certs"
@@ -24,7 +23,7 @@ var ReissueScript string
 // noteDamage adds a host's damaged files to what it needs. They are as urgent as expired ones.
 // unreadable are the errors of status.ReadCertificates.
 func (n *hostRenewal) noteDamage(ctx context.Context, ih inventory.Host, h host.Reader, unreadable []error) (err error) {
-	n.kubeletDamaged = slices.ContainsFunc(unreadable, func(err error) bool { return strings.HasPrefix(err.Error(), certs.KubeletClient+":") })
+	n.kubeletDamaged = slices.ContainsFunc(unreadable, func(err error) bool { return certs.UnreadableFile(err) == certs.KubeletClient })
 	if ih.Role == inventory.RoleControlPlane {
 		n.damaged, err = status.DamagedCertificates(ctx, h)
 	}

@@ -128,12 +128,12 @@ func (hc *HostCertificates) read(ctx context.Context, s *session.Session, ih inv
 	if master {
 		for _, d := range listDamage(damaged, hc.has) {
 			hc.Problems, hc.damaged = append(hc.Problems, d.withRemedy()), true
-			bad = slices.DeleteFunc(bad, func(err error) bool { return strings.HasPrefix(err.Error(), d.file+":") })
+			bad = slices.DeleteFunc(bad, func(err error) bool { return certs.UnreadableFile(err) == d.file })
 		}
 	}
 	for _, err := range bad {
 		hc.Problems = append(hc.Problems, err.Error())
-		hc.damaged = hc.damaged || !strings.Contains(err.Error(), ".conf:") // a kubeconfig may authenticate in another way
+		hc.damaged = hc.damaged || !strings.HasSuffix(certs.UnreadableFile(err), ".conf") // a kubeconfig may authenticate in another way
 	}
 	return nil
 }
