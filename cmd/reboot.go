@@ -25,7 +25,7 @@ balancers. The VIP's holder goes last.
 
 It drains each node, respecting disruption budgets. A master first leaves the
 balancers and gives up etcd's leadership; quorum is checked before and after. A
-balancer stops only while another one serves. The next host waits until this one
+balancer stops while another one serves, if there is one. The next host waits until this one
 is back, its Node is ready, DNS and the pod network work on every node, and the
 evicted workloads are as ready as before. reboot first rehearses the drains, and
 refuses while a node other than the first is not ready; see --leave-out.

@@ -48,7 +48,7 @@ hosts. A backup does not include data that pods stored on the lost hosts' disks.
 Until their pods run, admission webhooks do not see the requests of the install.
 
 If a restore is interrupted, run the same command again to finish it. Until then,
-other verbs refuse to run.`
+most other verbs refuse to run.`
 
 func newRestore() *cobra.Command {
 	var flags rebuildFlags

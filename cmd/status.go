@@ -143,7 +143,7 @@ Durations are in seconds, and their names end in "Seconds".
                with its revision and status, and trouble unless it is healthy
   scheduledBackups  the interval, masters with a timer, the newest backup and its age
   unfinished   operations that were interrupted, or wait for their second command:
-               kind, text, and the command that leads on
+               kind, text, and the next command
   superseded   only if another inventory was applied after this one: at, by, command,
                and the differences
   causes       what explains the problems, the likeliest first: kind, host,
