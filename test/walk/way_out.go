@@ -51,6 +51,10 @@ const askAgain = "ha-install status INVENTORY"
 
 // adviceOf edits the inventory as status says, and returns the command.
 func (o *Operator) adviceOf(st status.Status) string {
+	if len(st.Causes) > 0 && st.Causes[0].Kind == "stopped" && st.Causes[0].Fixes && st.Causes[0].RunOn != "" { // a later verb may need that daemon
+		o.runOnHost(st.Causes[0].RunOn, st.Causes[0].Command)
+		return askAgain
+	}
 	advice := AdviceOf(st.Causes, st.Unfinished)
 	if advice.AddMaster {
 		o.AddMaster()
