@@ -2,12 +2,14 @@ package recovery
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"strings"
 
 	"github.com/ha-install/ha-install/inventory"
 	"github.com/ha-install/ha-install/provision/etcd"
+	"github.com/ha-install/ha-install/provision/failure"
 	"github.com/ha-install/ha-install/provision/internal/gatekeeper"
 	"github.com/ha-install/ha-install/provision/internal/rejoin"
 	"github.com/ha-install/ha-install/provision/internal/spare"
@@ -171,7 +173,11 @@ func (rc *recovery) startMembers(ctx context.Context, run *phase.Runner) error {
 			return fmt.Errorf("%w\nthe started members did not reach quorum; --way survivor rebuilds the cluster from the most advanced one", err)
 		}
 		rc.Way = WayNone
-		return rc.reassess(ctx, run)
+		err := rc.reassess(ctx, run)
+		if rc.full && errors.As(err, new(*failure.ConflictError)) { // no refusal: the hosts have changed
+			return errors.New("the members run again, and " + err.Error())
+		}
+		return err
 	case rc.way == WaySurvivor && len(rc.unresponsive()) > 0:
 		if err := run.Run(ctx, rc.takeOfflineSnapshots()); err != nil {
 			return err
