@@ -7,13 +7,16 @@ import (
 	corev1 "k8s.io/api/core/v1"
 
 	"github.com/ha-install/ha-install/inventory"
+	"github.com/ha-install/ha-install/provision/etcd"
 	"github.com/ha-install/ha-install/provision/gate"
 	"github.com/ha-install/ha-install/provision/host"
 	"github.com/ha-install/ha-install/provision/internal/gatekeeper"
 	"github.com/ha-install/ha-install/provision/internal/staticpod"
 	"github.com/ha-install/ha-install/provision/kube"
+	"github.com/ha-install/ha-install/provision/layout"
 	"github.com/ha-install/ha-install/provision/node"
 	"github.com/ha-install/ha-install/provision/phase"
+	"github.com/ha-install/ha-install/provision/quorum"
 	"github.com/ha-install/ha-install/provision/system"
 	"github.com/ha-install/ha-install/templates"
 	"github.com/ha-install/ha-install/templates/timing"
@@ -52,7 +55,7 @@ func findRepairs(ctx context.Context, k *node.Kit, nodes map[string]*corev1.Node
 	if k.Admission().Limit != nil {
 		suspects, r.joins = k.Cluster.Nodes(), len(bareMasters(k)) > 0 || hasDeadBalancer(ctx, k)
 	}
-	sick := findSick(ctx, k, suspects)
+	sick := withoutFormerMembers(ctx, k, findSick(ctx, k, suspects))
 	for _, ih := range sick {
 		r.steps = append(r.steps, mend(k, ih))
 	}
@@ -82,6 +85,19 @@ func findSick(ctx context.Context, k *node.Kit, nodes []inventory.Host) []invent
 			return false, nil
 		}
 		return lacksFile(ctx, k, ih)
+	})
+}
+
+// withoutFormerMembers drops the masters that etcd no longer lists. They must be cleaned, not started.
+func withoutFormerMembers(ctx context.Context, k *node.Kit, nodes []inventory.Host) []inventory.Host {
+	isMaster := func(ih inventory.Host) bool { return ih.Role == inventory.RoleControlPlane }
+	if !slices.ContainsFunc(nodes, isMaster) {
+		return nodes
+	}
+	v := k.Etcd.Probe(ctx, etcd.Options{ReadOnly: true, NoSpace: true})
+	return slices.DeleteFunc(nodes, func(ih inventory.Host) bool {
+		m, _ := v.Find(0, layout.PeerURL(ih))
+		return isMaster(ih) && v.State.HasQuorum() && m.Role == quorum.NoRole
 	})
 }
 
