@@ -28,7 +28,8 @@ func DisarmAlarms() session.Workflow {
 		if err := requireNoAlarms("disarm", v, quorum.KindCorrupt); err != nil {
 			return nil, err
 		}
-		stages := []phase.Stage{phase.One(balancer.ReadmitAll(k.Session)), phase.One(compact(k.Session))}
+		// compact comes first, because its prerequisite names the way out if a master is missing.
+		stages := []phase.Stage{phase.One(compact(k.Session)), phase.One(balancer.ReadmitAll(k.Session))}
 		for _, ih := range etcddata.LeaderLast(k.Session, v) {
 			stages = append(stages, phase.Chain(defragmentUnderAlarm(k.Session, ih).Phases(k)...))
 		}
