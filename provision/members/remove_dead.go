@@ -69,6 +69,16 @@ func (r *replacement) reconfigureRemaining() []phase.Stage {
 	return slices.Concat([]phase.Stage{phase.One(node.EnsureSecrets(r.remaining))}, rejoin.UpdateBalancers(r.remaining), []phase.Stage{
 		phase.One(spare.DespiteWebhooks(r.remaining.Session, pruneCertSANs(r.remaining, &before))),
 		phase.One(spare.DespiteWebhooks(r.remaining.Session, r.recordEnd())),
-		phase.One(verifyRemaining(r.remaining)),
+		phase.One(r.verify()),
 	})
+}
+
+// verify asks nothing of the other nodes if only workers were lost. One of them may be sick, and apply repairs it
+// only once the dead ones are gone.
+func (r *replacement) verify() phase.Phase {
+	p := verifyRemaining(r.remaining)
+	if onlyWorkers(r.Lost)() {
+		p.Gate = []phase.Check{gate.QuorumWith(r.remaining.Session, quorum.Want{What: "verify", Learners: quorum.AnyLearners})}
+	}
+	return p
 }

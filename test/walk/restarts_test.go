@@ -21,3 +21,14 @@ func TestNoVerbStopsWhatCannotStartAgain(t *testing.T) {
 	}
 	takeAll(t, all)
 }
+
+// apply would repair the master, but needs every host of the inventory.
+func TestADeadWorkerIsRemovedBesideASickMaster(t *testing.T) {
+	t.Parallel()
+	takeAll(t, []sequence{{"without a kubelet", threeMasters, func(_ *testing.T, o *Operator) {
+		o.PowerOff("w-1")
+		o.BreakKubelet("cp-1")
+		o.must("remove --dead INVENTORY w-1")
+		o.Drop("w-1")
+	}}})
+}
