@@ -31,14 +31,14 @@ func DisarmAlarms() session.Workflow {
 		// compact comes first, because its prerequisite names the way out if a master is missing.
 		stages := []phase.Stage{phase.One(compact(k.Session)), phase.One(balancer.ReadmitAll(k.Session))}
 		for _, ih := range etcddata.LeaderLast(k.Session, v) {
-			stages = append(stages, phase.Chain(defragmentUnderAlarm(k.Session, ih).Phases(k)...))
+			stages = append(stages, phase.Chain(freeSpace(k, ih)...))
 		}
 		return append(stages, phase.One(disarm(k.Session)), phase.One(verifyVoters(k.Session))), nil
 	})
 	// A restored cluster may fill up before its restore finishes. The gates require that
 	// all members vote in one cluster.
 	w.DuringRestore = true
-	return inTurns(w)
+	return onlyMembers(inTurns(w))
 }
 
 func noAlarm(ctx context.Context, s *session.Session) (bool, error) {
@@ -79,6 +79,27 @@ func compact(s *session.Session) phase.Phase {
 			Text: "compacted: what keys were before is forgotten; clients that watch from an older revision begin anew",
 		}),
 	}
+}
+
+// freeSpace blocks a member also where fewer than three cannot spare one. Their quorum commits no write
+// under the alarm, and nothing else would ever end it.
+func freeSpace(k *node.Kit, ih inventory.Host) []phase.Phase {
+	t := defragmentUnderAlarm(k.Session, ih)
+	if len(k.Cluster.ControlPlanes()) >= controlplane.MinMastersToHarden {
+		return t.Phases(k)
+	}
+	return []phase.Phase{{
+		Name: t.Name, Host: ih.Name, Done: t.Done, After: t.After, Explain: t.Explain, Foresee: t.Foresee,
+		Do: func(ctx context.Context) error {
+			if len(k.Cluster.ControlPlanes()) > 1 {
+				if err := controlplane.MoveLeadershipFrom(ctx, k.Session, ih); err != nil {
+					return err
+				}
+			}
+			return t.Change(ctx, false)
+		},
+		Gate: []phase.Check{quorumDespiteAlarms(k.Session, t.Name+" "+ih.Name)}, GateTimeout: timing.RestartTimeout,
+	}}
 }
 
 // defragmentUnderAlarm defragments one member under a NOSPACE alarm. Nodes and leaders cannot renew

@@ -95,6 +95,8 @@ func explainDefragment(ctx context.Context, s *session.Session, ih inventory.Hos
 		Text:    "written anew, without the room that is free in it; the member answers nobody meanwhile",
 		Figures: gate.QuorumFigures(d.Before, d.After),
 	}}
-	changes = append(changes, balancer.ExplainDrain(s, ih)...)
+	if len(s.Cluster.ControlPlanes()) >= controlplane.MinMastersToHarden {
+		changes = append(changes, balancer.ExplainDrain(s, ih)...)
+	}
 	return changes, nil
 }

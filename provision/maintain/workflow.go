@@ -2,12 +2,16 @@ package maintain
 
 import (
 	"context"
+	"slices"
 
 	"github.com/ha-install/ha-install/inventory"
+	"github.com/ha-install/ha-install/provision/etcd"
 	"github.com/ha-install/ha-install/provision/failure"
 	"github.com/ha-install/ha-install/provision/host"
+	"github.com/ha-install/ha-install/provision/layout"
 	"github.com/ha-install/ha-install/provision/node"
 	"github.com/ha-install/ha-install/provision/phase"
+	"github.com/ha-install/ha-install/provision/quorum"
 	"github.com/ha-install/ha-install/provision/session"
 	"github.com/ha-install/ha-install/provision/system"
 )
@@ -56,6 +60,28 @@ func inTurns(w session.Workflow) session.Workflow {
 			goOnWithoutDeadBalancers(ctx, s)
 			return decide(ctx)
 		}
+		return job, err
+	}
+	return w
+}
+
+// onlyMembers lets a verb work without the masters that etcd does not list, as after a recovery. While etcd is
+// full, none of them could join.
+func onlyMembers(w session.Workflow) session.Workflow {
+	open := w.Open
+	w.Open = func(ctx context.Context, s *session.Session) (session.Job, error) {
+		v := s.Etcd.Probe(ctx, etcd.Options{ReadOnly: true, NoSpace: true})
+		takesPart := func(ih inventory.Host) bool {
+			m, _ := v.Find(0, layout.PeerURL(ih))
+			return !isMaster(ih) || m.Role != quorum.NoRole
+		}
+		outside := slices.DeleteFunc(s.Cluster.ControlPlanes(), takesPart)
+		if len(outside) == 0 || !v.State.HasQuorum() {
+			return open(ctx, s)
+		}
+		members := s.Only(takesPart)
+		job, err := open(ctx, members)
+		job.Hosts = members
 		return job, err
 	}
 	return w

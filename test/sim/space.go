@@ -153,7 +153,9 @@ func (s *etcdServer) Defragment(ctx context.Context, _ *pb.DefragmentRequest) (r
 			w.accuse("%s was defragmented while it led", m.name)
 		}
 		local := s.h.active(haproxyUnit) && !s.h.keepalived() // such balancers are never drained
-		if s.h.apiUp() && !w.out(m.name) && !local && slices.ContainsFunc(w.sorted(), func(h *Host) bool { return h.active(haproxyUnit) }) {
+		_, voters := w.connectedVoters()
+		alone := voters < 3 && len(w.etcd.space.full) > 0 // no other API server can answer meanwhile, and none takes writes
+		if s.h.apiUp() && !w.out(m.name) && !local && !alone && slices.ContainsFunc(w.sorted(), func(h *Host) bool { return h.active(haproxyUnit) }) {
 			w.accuse("%s was defragmented while balancers sent it clients", m.name)
 		}
 		d := w.etcd.space.of(m.id)
