@@ -132,6 +132,7 @@ func (f Workflow) ResumeFrom(t *testing.T, p Point, want string) {
 // CutAt runs the workflow into a fault, waits for the hosts to recover, and reruns it. It
 // reports whether the run reached the fault.
 func (f Workflow) CutAt(t *testing.T, cut sim.Cut, want string) (struck bool) {
+	var applied string // the end after apply, if a repair has left a host to it
 	fakeclock.Run(t, func(t *testing.T) {
 		ctx, cancel := context.WithTimeout(t.Context(), RunBudget)
 		defer cancel()
@@ -144,11 +145,44 @@ func (f Workflow) CutAt(t *testing.T, cut sim.Cut, want string) (struck bool) {
 			}
 		}
 		w.WaitForHosts()
-		if bad := f.rerun(ctx, w, want); bad != "" {
+		switch bad := f.rerun(ctx, w, want); {
+		case bad == "":
+		case strings.Contains(fmt.Sprint(err), "has finished, but without "+cut.Host):
+			applied = f.afterApply(ctx, t, w)
+		default:
 			t.Errorf("%s: %s\n(the first run: %v)", cut, bad, err)
 		}
 	})
+	if applied != "" {
+		f.wantAsUndisturbed(t, cut, applied)
+	}
 	return struck
+}
+
+// afterApply runs apply on the hosts that are not lost, and returns the end.
+func (f Workflow) afterApply(ctx context.Context, t *testing.T, w *sim.World) string {
+	lost := slices.DeleteFunc(inventory.HostNames(f.Cluster.Spec.Hosts), func(name string) bool { return !w.Host(name).Down && !w.Host(name).Off() })
+	if _, err := ApplyChanges(ctx, w, WithoutCA(WithoutHosts(f.Cluster, lost)), BaseDirs(t)[0]); err != nil {
+		t.Errorf("apply after the repair: %v", err)
+	}
+	if bad := f.problems(w); bad != "" {
+		t.Errorf("after apply: %s", bad)
+	}
+	return f.snapshot(w)
+}
+
+// wantAsUndisturbed is for a repair that has finished without the host of the fault. The same command has nothing
+// left to do then, but apply must make the cluster what it would be after an undisturbed repair.
+func (f Workflow) wantAsUndisturbed(t *testing.T, cut sim.Cut, got string) {
+	fakeclock.Run(t, func(t *testing.T) {
+		w := f.World(t, f.Start)
+		if err := f.Run(t.Context(), w, false, nil); err != nil {
+			t.Fatal(err)
+		}
+		if want := f.afterApply(t.Context(), t, w); got != want {
+			t.Errorf("%s: after apply, the end differs from an undisturbed run's (-want +got):\n%s", cut, cmp.Diff(strings.Split(want, "\n"), strings.Split(got, "\n")))
+		}
+	})
 }
 
 // FaultsOf returns the possible faults of a trace, by kind. Reads are polled a varying number
