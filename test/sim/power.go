@@ -85,8 +85,11 @@ func (h *Host) endPower() {
 	for _, u := range h.Units {
 		u.Active, u.Runs, u.retries = false, "", false
 	}
+	rewritten := h.w.API.Peek("pods", flannelName, h.name) != nil // by that pod, at the next boot
 	for _, p := range h.under("/run") {
-		delete(h.Files, p)
+		if p != subnetFile || !rewritten {
+			delete(h.Files, p)
+		}
 	}
 	h.closeTunnels()
 }
