@@ -93,9 +93,10 @@ func hasBegun(ctx context.Context, s *session.Session) bool {
 	if len(s.Down()) == 0 { // it makes no difference
 		return false
 	}
-	masters, _ := session.Gather(ctx, s, s.Connected(s.Cluster.ControlPlanes()), func(ctx context.Context, ih inventory.Host, h host.Host) (gatekeeper.Host, error) {
+	read := func(ctx context.Context, ih inventory.Host, h host.Host) (gatekeeper.Host, error) {
 		return gatekeeper.ReadHost(ctx, h, ih.Role)
-	})
+	}
+	masters, _ := session.Gather(ctx, s, s.Connected(s.Cluster.ControlPlanes()), read)
 	return gatekeeper.Find(s.Cluster, gatekeeper.Reading{Hosts: masters}).Has(gatekeeper.Shutdown)
 }
 

@@ -2,6 +2,7 @@ package sim
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"net"
 	"net/http"
@@ -29,7 +30,7 @@ func (h *Host) DialContext(ctx context.Context, _, address string) (net.Conn, er
 		return nil, sshconn.TunnelError(&ssh.OpenChannelError{Reason: ssh.Prohibited, Message: "open failed"})
 	}
 	at, to, err := h.route(ip, port)
-	if err == syscall.ETIMEDOUT && h.w.Slow { // no reply at all
+	if errors.Is(err, syscall.ETIMEDOUT) && h.w.Slow { // no reply at all
 		select {
 		case <-ctx.Done():
 		case <-time.After(noAnswer):
