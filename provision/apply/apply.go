@@ -69,6 +69,9 @@ func ownStages(first *opening, o Options, missing unavailable) []phase.Stage {
 		hooks = withAddons(k, o.Consent)
 	}
 	hooks.workloads, hooks.Lacks = o.Workloads, missing.lacks
+	if first.bypassLeft {
+		hooks.Last = append([]phase.Stage{phase.One(endBypass(k))}, hooks.Last...)
+	}
 	return lookingAhead(k, append(Stages(k, hooks.liftingCordons(k, first.staleCordons)), missing.stages()...))
 }
 

@@ -44,6 +44,7 @@ type opening struct {
 	sampling, connecting sync.WaitGroup
 	enough               context.CancelFunc // nil unless it has warmed up
 	staleCordons         []string
+	bypassLeft           bool // of a webhook, by a repair that was killed
 	urgent               repairs
 }
 
@@ -80,6 +81,7 @@ func (o *opening) begin(ctx context.Context) error {
 		if o.enough == nil {
 			o.sampling.Go(func() { o.sample(ctx) })
 		}
+		o.sampling.Go(func() { o.bypassLeft = hasBypass(ctx, o.Kit) })
 		nodes := surveyNodes(ctx, o.Kit)
 		o.staleCordons = staleCordons(o.Kit, nodes)
 		o.sampling.Wait()

@@ -153,6 +153,15 @@ func TestADeadWebhookKeepsNoCordon(t *testing.T) {
 			t.Errorf("the webhook is still bypassed: %s", text)
 		}
 	}
+	killWhenLifted := func(t *testing.T, o *Operator, line string) {
+		t.Helper()
+		cordoned := func(ih inventory.Host) bool { return strings.Contains(o.nodeText(ih.Name), "unschedulable:true") }
+		lifted := func([]string) bool { return !slices.ContainsFunc(o.Current().Nodes(), cordoned) }
+		if err := o.Run("ha-install "+line, o.Current(), Kill{When: lifted}); err == nil {
+			t.Fatal("it was not killed")
+		}
+		o.says("the webhook", fmt.Sprint(o.World.API.Get("validatingwebhookconfigurations", "", sim.Guard)), "ha-install.io/repair")
+	}
 	cycle := func(o *Operator) {
 		o.GuardNodes()
 		o.must(shutDown)
@@ -167,14 +176,16 @@ func TestADeadWebhookKeepsNoCordon(t *testing.T) {
 			o.wantCordoned()
 			unchanged(t, o)
 		}},
+		{"at an apply that is killed during the bypass", threeMasters, func(t *testing.T, o *Operator) {
+			o.cordonAs("shutdown", inventory.HostNames(o.Current().Nodes())...)
+			o.GuardNodes()
+			killWhenLifted(t, o, "apply INVENTORY")
+			o.must("apply INVENTORY")
+			unchanged(t, o)
+		}},
 		{"at a start that is killed during the bypass", threeMasters, func(t *testing.T, o *Operator) {
 			cycle(o)
-			lifted := func([]string) bool {
-				return !slices.ContainsFunc(o.Current().Nodes(), func(ih inventory.Host) bool { return strings.Contains(o.nodeText(ih.Name), "unschedulable:true") })
-			}
-			if err := o.Run("ha-install "+startUp, o.Current(), Kill{When: lifted}); err == nil {
-				t.Fatal("it was not killed")
-			}
+			killWhenLifted(t, o, startUp)
 			o.must(startUp)
 			unchanged(t, o)
 		}},
