@@ -52,6 +52,7 @@ var layers = []string{
 	"objects registry debs rpms quorum phase pki certs bundle sftpio sshconfig probe release failure",
 	"download signature sbom distribution",
 	"units provision/internal/parallel provision/internal/update provision/internal/oneshot provision/internal/podstate provision/internal/sums",
+	"provision/internal/diskspace",
 
 	"templates/settings",
 	"templates/kubeadm",
