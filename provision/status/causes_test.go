@@ -5,14 +5,13 @@ import (
 	"testing"
 	"time"
 
-	"github.com/google/go-cmp/cmp"
-
 	"github.com/ha-install/ha-install/inventory"
 	"github.com/ha-install/ha-install/provision/host"
 	"github.com/ha-install/ha-install/provision/internal/diagnose"
 	"github.com/ha-install/ha-install/provision/internal/gatekeeper"
 	"github.com/ha-install/ha-install/provision/quorum"
 	"github.com/ha-install/ha-install/provision/state"
+	"github.com/ha-install/ha-install/provision/status/internal/facts"
 	"github.com/ha-install/ha-install/test/clusters"
 )
 
@@ -20,7 +19,7 @@ import (
 func down(host int, c diagnose.Component, kind diagnose.Kind) func(*Status) {
 	return func(st *Status) {
 		h := &st.Hosts[host-1]
-		h.logs.findings = append(h.logs.findings, diagnose.Finding{Host: h.Name, Component: c, Installed: true, Crashing: kind != "", Kind: kind})
+		h.details.Logs.Findings = append(h.details.Logs.Findings, diagnose.Finding{Host: h.Name, Component: c, Installed: true, Crashing: kind != "", Kind: kind})
 		switch c {
 		case diagnose.Etcd:
 			st.Quorum.Members[host-1].Healthy, st.Quorum.Members[host-1].State = false, quorum.MemberDead
@@ -36,7 +35,7 @@ func down(host int, c diagnose.Component, kind diagnose.Kind) func(*Status) {
 		case diagnose.Kubelet:
 			h.Kubelet = "refused"
 		case diagnose.Containerd:
-			h.Containerd = notActive
+			h.Containerd = facts.NotActive
 		}
 	}
 }
@@ -55,7 +54,7 @@ func TestTheFirstCause(t *testing.T) {
 			"log-out-of-range cp-3: run ha-install replace 'my prod.yaml' cp-3", 1},
 		{"two damaged members need recover", faults{down(2, diagnose.Etcd, diagnose.DamagedData), down(3, diagnose.Etcd, diagnose.DamagedData), func(st *Status) { st.Hosts[0].APIServer = "not ready" }},
 			"damaged-database cp-2: run ha-install recover 'my prod.yaml'", 2},
-		{"a reinstalled member is replaced, not joined", faults{down(2, diagnose.Etcd, ""), func(st *Status) { st.Hosts[1].pem = map[string][]byte{} }},
+		{"a reinstalled member is replaced, not joined", faults{down(2, diagnose.Etcd, ""), func(st *Status) { st.Hosts[1].details.PEM = map[string][]byte{} }},
 			"data-missing cp-2: run ha-install replace 'my prod.yaml' cp-2", 1},
 		{"a full disk is never a reason to replace", faults{down(2, diagnose.Etcd, diagnose.DiskFull), full},
 			"disk-full cp-2: see on cp-2 du -x --inodes /var/lib/etcd | sort -n | tail", 1},
@@ -76,7 +75,7 @@ func TestTheFirstCause(t *testing.T) {
 			"operation-running : see ha-install history", 2},
 		{"so may an interrupted restore", faults{down(1, diagnose.Kubelet, ""), func(st *Status) {
 			note := gatekeeper.Host{Note: &state.RestoreNote{Verb: "restore", From: "a, INVENTORY/b"}}
-			st.found = gatekeeper.Find(clusters.Prod(), gatekeeper.Reading{Hosts: map[string]gatekeeper.Host{"cp-1": note}})
+			st.details.Found = gatekeeper.Find(clusters.Prod(), gatekeeper.Reading{Hosts: map[string]gatekeeper.Host{"cp-1": note}})
 		}},
 			"operation-unfinished : run ha-install restore 'my prod.yaml' --from 'a, INVENTORY/b'", 2},
 		{"a host that is off is not replaced on a guess", faults{func(st *Status) { st.Hosts[1].SSH = "timeout" }}, "host-unreachable cp-2: see ha-install preflight", 1},
@@ -90,13 +89,13 @@ func TestTheFirstCause(t *testing.T) {
 			}
 		}}, "network : see ha-install preflight", 1},
 		{"members that missed a recovery", faults{func(st *Status) {
-			st.Quorum.State, st.Hosts[0].files.Note = quorum.Split, &state.RestoreNote{Verb: "recover", Done: true}
+			st.Quorum.State, st.Hosts[0].details.Files.Note = quorum.Split, &state.RestoreNote{Verb: "recover", Done: true}
 		}}, "split : run ha-install recover 'my prod.yaml'", 1},
 		{"the VIP without the ipv6VIP", faults{func(st *Status) { st.Hosts[1].HoldsVIP, st.Hosts[1].HoldsIPv6VIP = true, new(false) }}, "ipv6-vip cp-2: run ha-install apply", 1},
 		{"the ipv6VIP without the VIP", faults{func(st *Status) { st.Hosts[1].HoldsIPv6VIP = new(true) }}, "ipv6-vip cp-2: see on cp-2 ip -6 address", 1},
 		{"a clock", faults{func(st *Status) { st.Hosts[1].Clock.Offset = 2 * 3600e9 }}, "clock cp-2: run on cp-2 timedatectl set-ntp true", 1},
 		{"a read-only disk", faults{func(st *Status) { st.Hosts[1].Disks = []Disk{{Path: "/var/lib/etcd", ReadOnly: true}} }}, "disk-read-only cp-2: see on cp-2 journalctl", 1},
-		{"a check that timed out", faults{func(st *Status) { st.Hosts[1].Unchecked, st.Hosts[1].late = []string{"its static pods"}, true }}, "unchecked : see ha-install status --timeout", 1},
+		{"a check that timed out", faults{func(st *Status) { st.Hosts[1].Unchecked, st.Hosts[1].details.Late = []string{"its static pods"}, true }}, "unchecked : see ha-install status --timeout", 1},
 	} {
 		st := healthyStatus(func(st *Status) {
 			for _, h := range st.Hosts {
@@ -118,26 +117,6 @@ func TestTheFirstCause(t *testing.T) {
 		}
 		if got += c.Command; !strings.HasPrefix(got, row.want) || !c.Fixes && c.Note == "" {
 			t.Errorf("%s:\n got %s (%s)\nwant %s", row.says, got, c.Note, row.want)
-		}
-	}
-}
-
-func TestEachFileSystemIsListedOnce(t *testing.T) {
-	p, err := parseNodeProbe("LoadState=loaded\nActiveState=failed\nreadonly=/my data\n" +
-		"disk=a1 4096 100 50 10 5 /\ndisk=a1 4096 100 50 10 5 /var/lib/etcd\ndisk=a1 4096 100 49 10 5 /var/lib/kubelet\n" +
-		"disk=0 4096 200 2 0 0 /var/lib/containerd\ndisk=0 1024 300 300 10 0 /my data\n")
-	want := []Disk{
-		{Path: "/", TotalBytes: 409600, FreeBytes: 204800, Used: 0.5, InodesUsed: 0.5},
-		{Path: "/var/lib/etcd", TotalBytes: 409600, FreeBytes: 204800, Used: 0.5, InodesUsed: 0.5},
-		{Path: "/var/lib/containerd", TotalBytes: 819200, FreeBytes: 8192, Used: 0.99},
-		{Path: "/my data", TotalBytes: 307200, FreeBytes: 307200, InodesUsed: 1, ReadOnly: true},
-	}
-	if diff := cmp.Diff(want, p.disks); err != nil || diff != "" || p.containerd != notActive {
-		t.Errorf("%v, containerd %q, disks (-want +got):\n%s", err, p.containerd, diff)
-	}
-	for _, bad := range []string{"", "disk=a1 4096 /\n"} {
-		if _, err := parseNodeProbe(bad); err == nil {
-			t.Errorf("%q: no error", bad)
 		}
 	}
 }

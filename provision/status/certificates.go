@@ -1,16 +1,13 @@
 package status
 
 import (
-	"bytes"
 	"cmp"
 	"context"
 	"crypto/tls"
 	"crypto/x509"
 	"errors"
-	"fmt"
 	"net"
 	"slices"
-	"strconv"
 	"strings"
 	"sync"
 	"time"
@@ -20,11 +17,11 @@ import (
 	"github.com/ha-install/ha-install/provision/endpoint"
 	"github.com/ha-install/ha-install/provision/failure"
 	"github.com/ha-install/ha-install/provision/host"
-	"github.com/ha-install/ha-install/provision/kubehost"
-	"github.com/ha-install/ha-install/provision/layout"
 	"github.com/ha-install/ha-install/provision/phase"
 	"github.com/ha-install/ha-install/provision/session"
 	"github.com/ha-install/ha-install/provision/status/internal/certfiles"
+	"github.com/ha-install/ha-install/provision/status/internal/facts"
+	"github.com/ha-install/ha-install/provision/status/internal/read"
 	"github.com/ha-install/ha-install/provision/units"
 	"github.com/ha-install/ha-install/templates/timing"
 )
@@ -84,7 +81,7 @@ func CollectCertificates(ctx context.Context, s *session.Session, within time.Du
 		wg.Go(func() {
 			c.Hosts[i] = HostCertificates{Name: ih.Name, Role: ih.Role, SSH: OK, Certificates: []certs.Certificate{}}
 			if down[i] = failure.OnHost(ih.Name, c.Hosts[i].read(ctx, s, ih, within)); down[i] != nil {
-				c.Hosts[i].SSH = statusText(down[i])
+				c.Hosts[i].SSH = facts.StatusText(down[i])
 			}
 		})
 	}
@@ -126,9 +123,9 @@ func (hc *HostCertificates) read(ctx context.Context, s *session.Session, ih inv
 	}
 	hc.Certificates = append(hc.Certificates, all...)
 	if master {
-		for _, d := range listDamage(damaged, hc.has) {
-			hc.Problems, hc.damaged = append(hc.Problems, d.withRemedy()), true
-			bad = slices.DeleteFunc(bad, func(err error) bool { return certs.UnreadableFile(err) == d.file })
+		for _, d := range facts.ListDamage(damaged, hc.has) {
+			hc.Problems, hc.damaged = append(hc.Problems, d.WithRemedy()), true
+			bad = slices.DeleteFunc(bad, func(err error) bool { return certs.UnreadableFile(err) == d.File })
 		}
 	}
 	for _, err := range bad {
@@ -150,7 +147,7 @@ func ReadCertificates(ctx context.Context, s *session.Session, ih inventory.Host
 		return nil, nil, err
 	}
 	files := certs.FilesFor(ih.Role == inventory.RoleControlPlane, ih.Role == inventory.RoleWorker, s.Cluster.RunsHAProxy(ih))
-	seen, err := queryCertificates(ctx, h, ih, files)
+	seen, err := read.QueryCertificates(ctx, h, ih, files)
 	if err != nil {
 		return nil, nil, err
 	}
@@ -179,7 +176,7 @@ func ReadCertificates(ctx context.Context, s *session.Session, ih inventory.Host
 // ReadCertificateFiles is ReadCertificates for a master, without the handshakes.
 func ReadCertificateFiles(ctx context.Context, h host.Reader, master inventory.Host) (all []certs.Certificate, bad []error, err error) {
 	files := certs.FilesFor(true, false, false)
-	seen, err := queryCertificates(ctx, h, master, files)
+	seen, err := read.QueryCertificates(ctx, h, master, files)
 	all, bad = certs.List(files, seen, time.Now(), 0)
 	return all, bad, err
 }
@@ -213,106 +210,4 @@ func servedCertificate(ctx context.Context, h host.Reader, address string, expec
 		CurrentTime:   chain[0].NotAfter.Add(-time.Second),
 	})
 	return chain[0], err
-}
-
-// CertificatesScript prints, in one round trip, the certificates in files, their
-// modification times, and the start times of the processes that read them. Its arguments
-// are "file=PATH" (PEM or kubeconfig) and "process=LABEL NAME ARGUMENT". Private keys
-// never leave the host.
-const CertificatesScript = `LC_ALL=C
-export LC_ALL
-` + kubehost.ProcessFunction + `started() { shift 19; echo $((booted + $1 / ticks)); }
-booted=$(sed -n -e 's/^btime //p' /proc/stat)
-ticks=$(getconf CLK_TCK 2>/dev/null) || ticks=100
-for arg; do
-	value=${arg#*=}
-	case $arg in
-	file=*)
-		[ -e "$value" ] || continue
-		echo "file=$(stat -L -c %Y -- "$value") $value"
-		sed -n -e '/^-----BEGIN CERTIFICATE-----/,/^-----END CERTIFICATE-----/p' -- "$value"
-		sed -n -e 's/^ *client-certificate-data: *//p' -- "$value" | base64 -d
-		echo # a file that was cut short ends without a newline
-		;;
-	process=*)
-		label=${value%% *} rest=${value#* }
-		for pid in $(processes "${rest%% *}" "${rest#* }"); do
-			stat=$(cat "/proc/$pid/stat" 2>/dev/null) || continue
-			echo "process=$(started ${stat##*) }) $label"
-		done
-		;;
-	esac
-done
-`
-
-// processArguments identifies, by name and one argument, the processes that load
-// certificates at startup.
-func processArguments(ih inventory.Host) []string {
-	return []string{
-		"process=" + certs.Etcd + " etcd " + layout.EtcdArgument(ih),
-		"process=" + certs.APIServer + " kube-apiserver " + layout.APIArgument(ih),
-		"process=" + certs.ControllerManager + " kube-controller --kubeconfig=/etc/kubernetes/controller-manager.conf",
-		"process=" + certs.Scheduler + " kube-scheduler --kubeconfig=/etc/kubernetes/scheduler.conf",
-	}
-}
-
-func queryCertificates(ctx context.Context, h host.Reader, ih inventory.Host, files []certs.File) (certs.Seen, error) {
-	if len(files) == 0 {
-		return certs.Seen{}, nil
-	}
-	argv := []string{"sh", "-c", CertificatesScript, "ha-install-certificates"}
-	for _, f := range files {
-		argv = append(argv, "file="+f.Path)
-	}
-	for _, f := range files {
-		if f.Process != "" && f.Key() != "" { // the script prints only when a key was written
-			argv = append(argv, "file="+f.Key())
-		}
-	}
-	if ih.Role == inventory.RoleControlPlane {
-		argv = append(argv, processArguments(ih)...)
-	}
-	out, err := h.Query(ctx, argv...)
-	if err != nil {
-		return certs.Seen{}, err
-	}
-	return parseCertificates(out)
-}
-
-// parseCertificates reads what the script printed.
-func parseCertificates(out []byte) (certs.Seen, error) {
-	seen := certs.Seen{Files: map[string]certs.Found{}, Began: map[string]time.Time{}}
-	at := ""
-	for line := range bytes.Lines(out) {
-		text := strings.TrimSpace(string(line))
-		file, isFile := strings.CutPrefix(text, "file=")
-		process, isProcess := strings.CutPrefix(text, "process=")
-		if !isFile && !isProcess {
-			if at != "" {
-				found := seen.Files[at]
-				found.PEM = append(found.PEM, line...)
-				seen.Files[at] = found
-			}
-			continue
-		}
-		value := file
-		if isProcess {
-			value = process
-		}
-		stamp, name, _ := strings.Cut(value, " ")
-		seconds, err := strconv.ParseInt(stamp, 10, 64)
-		if err != nil || name == "" {
-			return seen, fmt.Errorf("unexpected host output %.80q: no time and name", text)
-		}
-		when := time.Unix(seconds, 0)
-		if isFile {
-			at = name
-			seen.Files[at] = certs.Found{Changed: when}
-			continue
-		}
-		if before, known := seen.Began[name]; !known || when.Before(before) {
-			seen.Began[name] = when
-		}
-	}
-	return seen, nil
 }

@@ -14,19 +14,22 @@ import (
 	"github.com/ha-install/ha-install/provision/host"
 	"github.com/ha-install/ha-install/provision/kubehost"
 	"github.com/ha-install/ha-install/provision/session"
+	"github.com/ha-install/ha-install/provision/status/internal/facts"
+	"github.com/ha-install/ha-install/provision/status/internal/read"
+	"github.com/ha-install/ha-install/provision/status/internal/remedy"
 )
 
 // essentialCertificates lists the certificates that a master needs for etcd peering, for etcd
 // and the API server to serve and connect, and for the kubelet to start.
 var essentialCertificates = []string{
-	kubehost.PKIDir + "/etcd/server.crt", kubehost.PKIDir + "/etcd/peer.crt", etcdClientCertificate,
+	kubehost.PKIDir + "/etcd/server.crt", kubehost.PKIDir + "/etcd/peer.crt", facts.EtcdClientCertificate,
 	kubehost.PKIDir + "/apiserver.crt", kubehost.PKIDir + "/apiserver-etcd-client.crt", kubehost.AdminConf, certs.KubeletClient,
 }
 
 // expiredCertificates lists a master's expired essential certificates, earliest first.
 type expiredCertificates struct {
 	host  string
-	files []Expiry
+	files []facts.Expiry
 }
 
 // RequireValidCertificates fails if an essential certificate has expired on any of the
@@ -34,12 +37,12 @@ type expiredCertificates struct {
 // checking quorum: expired certificates look like lost quorum. away lists the unreachable
 // hosts.
 func RequireValidCertificates(ctx context.Context, s *session.Session, masters, away []inventory.Host) error {
-	gone, err := session.Gather(ctx, s, masters, func(ctx context.Context, ih inventory.Host, h host.Host) ([]Expiry, error) {
-		p, err := probeHost(ctx, h, ih.Role)
+	gone, err := session.Gather(ctx, s, masters, func(ctx context.Context, ih inventory.Host, h host.Host) ([]facts.Expiry, error) {
+		p, err := read.ProbeHost(ctx, h, ih.Role)
 		if err != nil {
 			return nil, err
 		}
-		return slices.DeleteFunc(p.certificates, func(e Expiry) bool {
+		return slices.DeleteFunc(p.Certificates, func(e facts.Expiry) bool {
 			return !slices.Contains(essentialCertificates, e.File) || time.Now().Before(e.NotAfter)
 		}), nil
 	})
@@ -74,7 +77,7 @@ func expiredCertificatesError(expired []expiredCertificates, away []inventory.Ho
 
 // renewAdvice says how to get new certificates while the hosts in away are unreachable.
 func renewAdvice(away []inventory.Host) string {
-	run := renewCommand.String()
+	run := remedy.Renew.String()
 	if len(away) > 0 {
 		run += ", with --lost " + strings.Join(inventory.HostNames(away), ",") + " if they stay unreachable"
 	}

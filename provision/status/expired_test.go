@@ -6,6 +6,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/ha-install/ha-install/provision/status/internal/facts"
+	"github.com/ha-install/ha-install/provision/status/internal/read"
 	"github.com/ha-install/ha-install/test/clusters"
 )
 
@@ -13,7 +15,7 @@ func TestExpiredCertificatesError(t *testing.T) {
 	t.Parallel()
 	c := clusters.Prod()
 	at := time.Date(2026, 11, 23, 12, 0, 0, 0, time.UTC)
-	err := expiredCertificatesError([]expiredCertificates{{"cp-1", []Expiry{{File: essentialCertificates[1], NotAfter: at}, {File: essentialCertificates[0], NotAfter: at}}}, {"cp-3", []Expiry{{File: essentialCertificates[3], NotAfter: at}}}}, c.Workers())
+	err := expiredCertificatesError([]expiredCertificates{{"cp-1", []facts.Expiry{{File: essentialCertificates[1], NotAfter: at}, {File: essentialCertificates[0], NotAfter: at}}}, {"cp-3", []facts.Expiry{{File: essentialCertificates[3], NotAfter: at}}}}, c.Workers())
 	for _, want := range []string{
 		"expired on cp-1, cp-3", "cp-1: /etc/kubernetes/pki/etcd/peer.crt since 2026-11-23 12:00:00Z, and 1 more", "cp-3: /etc/kubernetes/pki/apiserver.crt since", "--lost w-1",
 	} {
@@ -22,7 +24,7 @@ func TestExpiredCertificatesError(t *testing.T) {
 		}
 	}
 	for _, file := range essentialCertificates {
-		if !slices.Contains(expiryFiles, file) {
+		if !slices.Contains(read.ExpiryFiles, file) {
 			t.Errorf("the host probe does not read %s", file)
 		}
 	}

@@ -27,11 +27,11 @@ func TestStatusOfRenewals(t *testing.T) {
 		"one waits for a window": {expiring("/peer.crt", 92*day), ""},
 		"one is overdue":         {expiring("/peer.crt", 90*day), about + "/peer.crt is overdue"},
 		"a kubelet is not late":  {expiring(certs.KubeletClient, 40*day), ""},
-		"an old API server":      {func(h *HostStatus) { h.apiServerAge = 1010 * day }, "cp-1: its API server has run for almost three years"},
+		"an old API server":      {func(h *HostStatus) { h.details.APIServerAge = 1010 * day }, "cp-1: its API server has run for almost three years"},
 	} {
 		st := healthyStatus(func(st *Status) {
 			h := &st.Hosts[0]
-			st.lifetime, h.Uptime, h.Renewal = 365*day, units.Seconds(day), &Renewal{Timer: "active", At: statusTime, result: "success"}
+			st.details.Lifetime, h.Uptime, h.Renewal = 365*day, units.Seconds(day), &Renewal{Timer: "active", At: statusTime, result: "success"}
 			row.is(h)
 		})
 		got, trouble := strings.Join(st.Warnings, "\n"), st.Hosts[0].Renewal.Trouble

@@ -10,10 +10,8 @@ import (
 	"github.com/ha-install/ha-install/provision/kubehost"
 	"github.com/ha-install/ha-install/provision/quorum"
 	"github.com/ha-install/ha-install/provision/session"
+	"github.com/ha-install/ha-install/provision/status/internal/facts"
 )
-
-// etcdClientCertificate is the one with which ha-install asks etcd.
-const etcdClientCertificate = kubehost.PKIDir + "/etcd/healthcheck-client.crt"
 
 // Purpose says what a run needs a master's certificates for. Purposes combine with |.
 type Purpose int
@@ -26,7 +24,7 @@ const (
 )
 
 func (p Purpose) needs(f certs.File) bool {
-	return p&ToAskEtcd != 0 && f.Path == etcdClientCertificate ||
+	return p&ToAskEtcd != 0 && f.Path == facts.EtcdClientCertificate ||
 		p&ToAskAPI != 0 && f.Path == kubehost.AdminConf ||
 		p&ToStart != 0 && f.Process != ""
 }

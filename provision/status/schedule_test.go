@@ -33,7 +33,7 @@ func TestStatusOfScheduledBackups(t *testing.T) {
 		age     time.Duration
 	}{
 		{"no backups are scheduled", nil, "", 0},
-		{"none has the timer, although the inventory wants it", func(st *Status) { st.backupInterval = every }, "the inventory schedules a backup every 6h0m0s, but no master has the timer for it: run ha-install backup schedule INVENTORY", 0},
+		{"none has the timer, although the inventory wants it", func(st *Status) { st.details.BackupInterval = every }, "the inventory schedules a backup every 6h0m0s, but no master has the timer for it: run ha-install backup schedule INVENTORY", 0},
 		{"all is fine", timers(aged(5*time.Hour), nil), "", 5 * time.Hour},
 		{"one of twice the period is fine", timers(aged(12*time.Hour), nil), "", 12 * time.Hour},
 		{"an older one warns", timers(aged(13*time.Hour), nil), "the newest scheduled backup is 13h0m0s old, and one is due every 6h0m0s: journalctl -u hainstall-backup.service on a master says why", 13 * time.Hour},

@@ -1,10 +1,6 @@
 package status
 
 import (
-	"context"
-	"errors"
-	"fmt"
-	"strings"
 	"time"
 
 	"github.com/ha-install/ha-install/inventory"
@@ -13,13 +9,9 @@ import (
 	"github.com/ha-install/ha-install/provision/haproxy"
 	"github.com/ha-install/ha-install/provision/host"
 	"github.com/ha-install/ha-install/provision/internal/applied"
-	"github.com/ha-install/ha-install/provision/internal/declared"
-	"github.com/ha-install/ha-install/provision/internal/gatekeeper"
-	"github.com/ha-install/ha-install/provision/internal/handedit"
-	"github.com/ha-install/ha-install/provision/internal/unlisted"
 	"github.com/ha-install/ha-install/provision/quorum"
 	"github.com/ha-install/ha-install/provision/schedule"
-	"github.com/ha-install/ha-install/provision/status/internal/certfiles"
+	"github.com/ha-install/ha-install/provision/status/internal/facts"
 	"github.com/ha-install/ha-install/provision/units"
 	"github.com/ha-install/ha-install/templates"
 )
@@ -67,20 +59,7 @@ type Status struct {
 	// LinkRoundTrip is the round trip from this machine to the hosts. It is set only if the link is slow.
 	LinkRoundTrip units.Seconds `json:"linkRoundTripSeconds,omitempty"`
 
-	backupInterval time.Duration // the inventory's backup interval; 0 for none
-	backupCron     string
-	lifetime       time.Duration // of the masters' certificates
-	limit          time.Duration // of this round
-	adopted        bool
-	unlisted       unlisted.Nodes
-	edits          []handedit.Finding // of ConfigMaps
-	lockedOut      bool
-	noRoomForPods  bool
-	cordons        cordons
-	found          gatekeeper.Found
-	extensions     extensions
-	plugin         *Cause // what is wrong with the agents of the pod network
-	lacksKubeProxy bool
+	details facts.Details
 }
 
 // Running is an operation in progress, according to the host locks.
@@ -164,25 +143,7 @@ type HostStatus struct {
 	Renewal        *Renewal `json:"renewal,omitempty"`
 	KubeletServing *Expiry  `json:"kubeletServingCertificate,omitempty"`
 
-	address string // internal
-	held    *host.BusyError
-	files   gatekeeper.Host
-
-	apiServerAge  time.Duration
-	late          bool // one of Unchecked got no answer in time
-	componentsRun bool // each static pod has a process
-
-	outdated []string // sentences about processes that have not read their files
-	unloaded []string // see unloadedCertificates
-	gaps     []declared.Gap
-	edits    []handedit.Finding
-	pem      map[string][]byte // certificates, by file
-	damaged  certfiles.Damaged
-	// damagedForKubelet lists those of kubeletFiles that do not parse.
-	damagedForKubelet []string
-	nodeFacts         nodeFacts
-	nodeIPIsSet       bool     // its kubelet has a flag with its internal address
-	logs              hostLogs // read only if the host has symptoms
+	details facts.HostDetails
 }
 
 // Clock compares a host's clock with the local one.
@@ -192,30 +153,10 @@ type Clock struct {
 }
 
 // OK is the state of a component that is healthy.
-const OK = "ok"
-
-const (
-	notActive      = "not active"
-	noAnswerInTime = "no answer in time"
-)
-
-func statusText(err error) string {
-	if errors.Is(err, context.DeadlineExceeded) {
-		return noAnswerInTime
-	}
-	if err != nil { // the cause gives this remedy, so each check need not repeat it
-		return strings.ReplaceAll(err.Error(), "; "+host.TunnelRemedy, "")
-	}
-	return OK
-}
-
-// minOffset returns the lower bound of the clock's absolute offset.
-func (c Clock) minOffset() time.Duration {
-	return max(time.Duration(c.Offset), -time.Duration(c.Offset)) - time.Duration(c.Within)
-}
+const OK = facts.OK
 
 // String reads "+0.120 s".
-func (c Clock) String() string { return fmt.Sprintf("%+.3f s", time.Duration(c.Offset).Seconds()) }
+func (c Clock) String() string { return facts.Clock(c).String() }
 
 // ScheduleStatus is one master's backup schedule status.
 type ScheduleStatus struct {
@@ -252,4 +193,52 @@ func (c Change) String() string {
 		return s
 	}
 	return c.What + ": " + dash(c.From) + " -> " + dash(c.To)
+}
+
+// Disk is the usage of the file system that holds Path.
+type Disk struct {
+	Path       string  `json:"path"`
+	TotalBytes int64   `json:"totalBytes"`
+	FreeBytes  int64   `json:"freeBytes"` // available to non-root users
+	Used       float64 `json:"usedRatio"`
+	InodesUsed float64 `json:"inodesUsedRatio,omitempty"`
+	ReadOnly   bool    `json:"readOnly,omitempty"`
+}
+
+// Expiry records when a certificate on a host expires.
+type Expiry struct {
+	File     string    `json:"file"`
+	Subject  string    `json:"subject"`
+	NotAfter time.Time `json:"notAfter"`
+}
+
+// Condition is a condition of a Node that should not hold.
+type Condition struct {
+	Type    string `json:"type"` // "DiskPressure"
+	Message string `json:"message"`
+}
+
+// String reads "DiskPressure: kubelet has disk pressure".
+func (c Condition) String() string { return facts.Condition(c).String() }
+
+// Renewal is the state of a master's timer that renews its certificates.
+type Renewal struct {
+	Timer   string    `json:"timer"`         // systemd's ActiveState, or "missing"
+	At      time.Time `json:"time,omitzero"` // of its last run
+	Outcome string    `json:"outcome,omitempty"`
+	// Trouble says why the master cannot be relied on to renew; empty if it can.
+	Trouble string `json:"trouble,omitempty"`
+
+	result, err string // of the service, and of the last attempt
+}
+
+// Failed reports whether the master's timer, its last backup, or a copy of that has failed.
+func (s *ScheduleStatus) Failed() bool {
+	failed := s.Timer != "active" || s.Err != "" || s.Result != "" && s.Result != "success"
+	if s.Sent != nil {
+		for _, at := range s.Sent.Copies {
+			failed = failed || at.Err != ""
+		}
+	}
+	return failed
 }

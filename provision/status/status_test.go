@@ -1,7 +1,6 @@
 package status
 
 import (
-	"encoding/base64"
 	"fmt"
 	"strings"
 	"testing"
@@ -11,7 +10,6 @@ import (
 
 	"github.com/ha-install/ha-install/inventory"
 	"github.com/ha-install/ha-install/provision/haproxy"
-	"github.com/ha-install/ha-install/provision/pki"
 	"github.com/ha-install/ha-install/provision/quorum"
 	"github.com/ha-install/ha-install/provision/units"
 )
@@ -199,47 +197,4 @@ func TestChangesSinceTheRoundBefore(t *testing.T) {
 	if again := after.Since(healthyStatus(func(st *Status) { *st = after; st.Hosts[0].SSH = "cp-1: no route to host" })); len(again) != 0 {
 		t.Errorf("another text: %v", again)
 	}
-}
-
-func TestParseHostProbe(t *testing.T) {
-	set, err := pki.New(statusTime)
-	if err != nil {
-		t.Fatal(err)
-	}
-	var ca string
-	for _, f := range set.Files() {
-		if strings.HasSuffix(f.Path, "/pki/ca.crt") {
-			ca = string(f.Content)
-		}
-	}
-	sent := time.Unix(1795356117, 0)
-	out := "clock_begin=1795356119.100000000\nboot=b1\ninit=1 (a) b) S 0 1 1 0 -1 4194560 1 2 3 4 5 6 7 8 20 0 1 0 250 9 9\nuptime=15.0\ndisk=1000 250 /\ncert=/etc/kubernetes/pki/ca.crt\n" + ca + "clock_end=1795356119.300000000\n"
-	p, err := parseHostProbe([]byte(out), sent, sent.Add(400*time.Millisecond))
-	if err != nil {
-		t.Fatal(err)
-	}
-	if p.offset.Round(time.Millisecond) != 2*time.Second || p.offsetUncertainty.Round(time.Millisecond) != 100*time.Millisecond {
-		t.Errorf("offset %s ± %s", p.offset, p.offsetUncertainty)
-	}
-	if p.bootID != "b1.250" || p.uptime != 12500*time.Millisecond || len(p.disks) != 1 || p.disks[0].Used != 0.75 || p.disks[0].FreeBytes != 250<<10 {
-		t.Errorf("%+v", p)
-	}
-	if len(p.certificates) != 1 || p.certificates[0].File != "/etc/kubernetes/pki/ca.crt" {
-		t.Errorf("%+v", p.certificates)
-	}
-	for name, bad := range map[string]string{"no clock": "boot=b1\n", "half a disk": strings.Replace(out, "disk=1000 250", "disk=1000", 1), "no number": strings.Replace(out, "uptime=15.0", "uptime=x", 1)} {
-		if _, err := parseHostProbe([]byte(bad), sent, sent); err == nil {
-			t.Errorf("%s: no error", name)
-		}
-	}
-}
-
-func FuzzHostProbe(f *testing.F) {
-	f.Add("clock_begin=1\ndisk=1 2 /\ncert=/x\n-----BEGIN CERTIFICATE-----\n" + base64.StdEncoding.EncodeToString([]byte("x==")) + "\nclock_end=2\n")
-	f.Fuzz(func(t *testing.T, s string) {
-		p, err := parseHostProbe([]byte(s), statusTime, statusTime)
-		if err == nil && p.pem == nil {
-			t.Error("neither an answer nor an error")
-		}
-	})
 }

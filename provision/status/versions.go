@@ -18,6 +18,8 @@ import (
 	"github.com/ha-install/ha-install/provision/phase"
 	"github.com/ha-install/ha-install/provision/release"
 	"github.com/ha-install/ha-install/provision/session"
+	"github.com/ha-install/ha-install/provision/status/internal/facts"
+	"github.com/ha-install/ha-install/provision/status/internal/read"
 	"github.com/ha-install/ha-install/provision/units"
 	"github.com/ha-install/ha-install/provision/upstream"
 	"github.com/ha-install/ha-install/provision/versions"
@@ -109,11 +111,11 @@ func CollectVersions(ctx context.Context, s *session.Session) Versions {
 		*h = HostVersions{Name: ih.Name, Role: ih.Role, Balances: s.Cluster.Balances(ih), LocalBalancer: s.Cluster.HasLocalBalancer(ih), SSH: OK}
 		wg.Go(func() {
 			if down[i] = collectHostVersions(asked, s, ih, h); down[i] != nil {
-				h.SSH = statusText(down[i])
+				h.SSH = facts.StatusText(down[i])
 			}
 		})
 		if ih.Role == inventory.RoleControlPlane {
-			apis.Go(func() { apiServerStatus(asked, s, ih, ready) })
+			apis.Go(func() { read.APIServerStatus(asked, s, ih, ready) })
 		}
 	}
 	wg.Go(func() {

@@ -29,6 +29,10 @@ var layers = []string{
 	// Steps that workflows share.
 	"provision/internal/keep",
 	"status etcddata snapshot liveness",
+	"provision/status/internal/advise provision/status/internal/read",
+	"provision/status/internal/judge",
+	"provision/status/internal/facts",
+	"provision/status/internal/remedy",
 	"provision/internal/rejoin provision/internal/hold",
 	"controlplane podnetwork kubeletcert",
 	"addons balancer provision/internal/rehearse",

@@ -108,7 +108,7 @@ func covered(t *testing.T, what string, names []string, situations map[string]si
 	return slices.Sorted(maps.Keys(situations))
 }
 
-// inspect walks the source of a package of provision. Most of those that declare states and causes are internal.
+// inspect walks the source of the packages of provision that match dir. Most of those that declare states and causes are internal.
 func inspect(t *testing.T, dir string, f func(ast.Node)) {
 	names, err := filepath.Glob(filepath.Join("../../provision", dir, "*.go"))
 	if err != nil {
@@ -157,7 +157,7 @@ func declaredStates(t *testing.T) (names []string) {
 
 // declaredCauses finds what status puts into the field Kind: directly, through a function, or from a diagnosis.
 func declaredCauses(t *testing.T) (kinds []string) {
-	inspect(t, "status", func(n ast.Node) {
+	inspect(t, "status/internal/*", func(n ast.Node) {
 		switch n := n.(type) {
 		case *ast.KeyValueExpr:
 			if named(n.Key, "Kind") {

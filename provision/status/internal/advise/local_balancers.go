@@ -1,0 +1,43 @@
+package advise
+
+import (
+	"github.com/ha-install/ha-install/provision/status/internal/facts"
+	"github.com/ha-install/ha-install/provision/status/internal/judge"
+	"github.com/ha-install/ha-install/provision/status/internal/remedy"
+)
+
+func localCause(f judge.SharedFault, kind string) remedy.Cause {
+	cause := remedy.Cause{Kind: kind, Component: "haproxy", Text: f.String()}
+	if len(f.Nodes) == 1 {
+		cause.Host = f.Nodes[0]
+	}
+	return cause
+}
+
+// staleBalancerCauses returns the first fault that apply fixes. A master that does not work is a
+// cause of its own: recover leaves it out on purpose.
+func (c *diagnosis) staleBalancerCauses() []remedy.Cause {
+	for _, f := range c.verdict.LocalFaults {
+		if f.Stale && (c.servesAPI(f.Master) || !c.st.IsMaster(f.Master)) {
+			return []remedy.Cause{localCause(f, "backend").FixedBy(remedy.Apply)}
+		}
+	}
+	for _, h := range c.st.Hosts {
+		if h.LocalBalancer && !c.st.OutOfService(h.Name) && h.Units["haproxy"] == facts.OK && h.BackendErr != "" && h.BackendErr != facts.NoAnswerInTime {
+			return []remedy.Cause{remedy.Cause{Kind: "backend", Host: h.Name, Component: "haproxy", Text: h.Name + ": HAProxy runs, but not as the local balancer"}.FixedBy(remedy.Apply)}
+		}
+	}
+	return nil
+}
+
+// cutOffBalancerCauses are the API servers that work, but not for some nodes.
+func (c *diagnosis) cutOffBalancerCauses() (all []remedy.Cause) {
+	for _, f := range c.verdict.LocalFaults {
+		if !f.Stale && c.servesAPI(f.Master) {
+			cause := localCause(f, "network")
+			cause.Text += ", although its API server works"
+			all = append(all, cause.ShownBy(remedy.Preflight, "If the API server has just started, wait a few seconds. Otherwise let port 6443 pass between them."))
+		}
+	}
+	return all
+}

@@ -1,0 +1,87 @@
+package advise
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/ha-install/ha-install/inventory"
+	"github.com/ha-install/ha-install/provision/internal/advice"
+	"github.com/ha-install/ha-install/provision/internal/gatekeeper"
+	"github.com/ha-install/ha-install/provision/status/internal/facts"
+	"github.com/ha-install/ha-install/provision/status/internal/remedy"
+)
+
+// unreachable gives every host that does not answer the same way out, since a command needs all hosts
+// that it is not told about.
+func (d hostDiagnosis) unreachable() remedy.Cause {
+	note := "Power it on, or restore its SSH access. If it has a new address, write that into the inventory and run migrate addresses."
+	if !d.st.Quorum.State.HasQuorum() && d.h.Role == inventory.RoleControlPlane {
+		note += " Nothing is lost if it was only off."
+	}
+	if lost := d.away(inventory.RoleControlPlane, inventory.RoleLoadBalancer, inventory.RoleWorker); len(lost) == 1 {
+		note += " If it is lost for good"
+	} else {
+		note += " If all that do not answer are lost for good"
+	}
+	unlist, command := d.withoutLostHosts()
+	way := advice.Say(note)
+	if len(unlist) > 0 {
+		way = way.Say(", ").Unlist(unlist)
+		if !slices.ContainsFunc(d.st.Hosts, func(h facts.Host) bool { return h.Role == inventory.RoleLoadBalancer && h.SSH == facts.OK }) && len(d.away(inventory.RoleLoadBalancer)) > 0 {
+			way = way.Say(", list another balancer")
+		}
+		way = way.Say(", and then")
+	}
+	return d.cause("host-unreachable", "it does not answer over SSH").Running(remedy.Preflight).Advising(way.Say(": ").Run(command))
+}
+
+// away returns the hosts with these roles that do not answer.
+func (c *diagnosis) away(roles ...inventory.Role) (names []string) {
+	for _, h := range c.st.Hosts {
+		if h.SSH != facts.OK && slices.Contains(roles, h.Role) {
+			names = append(names, h.Name)
+		}
+	}
+	return names
+}
+
+// withoutLostHosts returns the hosts to delete from the inventory, and the command to run then.
+func (d hostDiagnosis) withoutLostHosts() (unlist []string, command advice.Command) {
+	masters, workers, balancers := d.away(inventory.RoleControlPlane), d.away(inventory.RoleWorker), d.away(inventory.RoleLoadBalancer)
+	emptied := slices.DeleteFunc(d.withoutData(), func(name string) bool { m, _ := d.st.Member(name); return m.ID == 0 })
+	restores := d.st.Found.Has(gatekeeper.Restore)
+	switch {
+	case d.st.Found.Has(gatekeeper.Reset):
+		return slices.Concat(masters, workers, balancers), advice.New("ha-install reset INVENTORY")
+	case !slices.ContainsFunc(d.st.Hosts, func(h facts.Host) bool { return h.Role == inventory.RoleControlPlane && !h.IsBare() }):
+		return slices.Concat(workers, balancers), remedy.Status // there is no cluster to take them out of
+	case !d.st.Quorum.State.HasQuorum() && !restores, restores && len(masters) > 0:
+		return balancers, remedy.PlanRecover
+	case restores: // nothing can remove a Node until it has finished
+		return slices.Concat(workers, balancers), remedy.Status
+	case len(masters)+len(emptied) > 0:
+		return balancers, replaceAllLost(masters, emptied, workers)
+	case len(workers) > 0:
+		return balancers, advice.New("ha-install remove --dead INVENTORY %s", workers...)
+	case len(d.interruptedCause()) > 0: // apply would refuse
+		return balancers, remedy.Status
+	}
+	return balancers, remedy.Apply
+}
+
+// replaceAllLost also names the masters that have lost their data: replace takes them only at once.
+func replaceAllLost(away, emptied, workers []string) advice.Command {
+	var with []string
+	for i := range away {
+		with = append(with, fmt.Sprint("NEWHOST", i+1))
+	}
+	hosts := slices.Concat(away, emptied, workers)
+	switch len(away) {
+	case 0:
+		return advice.Replace(hosts...)
+	case 1:
+		with[0] = "NEWHOST"
+	}
+	return advice.New("ha-install replace --with %s INVENTORY %s", slices.Insert(hosts, 0, strings.Join(append(with, emptied...), ","))...)
+}

@@ -1,0 +1,60 @@
+package advise
+
+import (
+	"slices"
+
+	"github.com/ha-install/ha-install/provision/internal/advice"
+	"github.com/ha-install/ha-install/provision/internal/gatekeeper"
+	"github.com/ha-install/ha-install/provision/status/internal/remedy"
+)
+
+// inventoryCauses precede all others: their commands would take the cluster back to this inventory.
+func (c *diagnosis) inventoryCauses() []remedy.Cause {
+	const use = "Save it as a file, and use that in place of this one."
+	if old := c.st.Found.Superseded; old != nil {
+		return []remedy.Cause{remedy.Cause{Kind: "inventory-superseded", Text: old.What()}.ShownBy(remedy.Inventory, use+" The commands below would take the cluster back.")}
+	}
+	if c.addressCause() != nil { // the endpoint may move with the hosts
+		return nil
+	}
+	for _, f := range c.st.Found.Findings {
+		if f.State == gatekeeper.OtherEndpoint || f.State == gatekeeper.FormerEndpoint {
+			note := advice.Say("That prints the last applied inventory. To go on with this one: ").Then(f.Ways).Say(".")
+			return []remedy.Cause{remedy.Cause{Kind: "inventory-differs", Text: f.What}.Running(remedy.Inventory).Advising(note)}
+		}
+	}
+	return nil
+}
+
+// interruptedCause returns the first operation that was interrupted, or nothing.
+func (c *diagnosis) interruptedCause() []remedy.Cause {
+	for _, f := range c.st.Found.Findings {
+		if !f.State.Interrupted() || f.Command.IsZero() {
+			continue
+		}
+		cause := remedy.Cause{Kind: "operation-unfinished", Text: f.What}.FixedBy(f.Command)
+		if n := c.st.Found.Note; f.State == gatekeeper.Restore && f.Command == advice.Resume(n.Verb, n.From) { // no reset has overtaken it
+			if cause.Text = "a " + n.Verb + " was interrupted"; n.NewHosts && n.Verb != "recover" {
+				cause = cause.Noting("Add the --identity or --passphrase-file of the interrupted run.")
+			}
+		}
+		return []remedy.Cause{cause}
+	}
+	return nil
+}
+
+// lacksMaster reports whether one of the causes is a master that must be brought back or replaced. A
+// restore or a reset goes on with one that was reinstalled.
+func (c *diagnosis) lacksMaster(causes []remedy.Cause) bool {
+	rebuilds := c.st.Found.Has(gatekeeper.Restore) || c.st.Found.Has(gatekeeper.Reset)
+	return slices.ContainsFunc(causes, func(cause remedy.Cause) bool {
+		return cause.Kind == "host-unreachable" || !rebuilds && (cause.Kind == "data-missing" || cause.Kind == "not-installed")
+	})
+}
+
+func (c *diagnosis) cordonCauses() []remedy.Cause {
+	if len(c.st.Running) > 0 || len(c.st.Cordons.Stale) == 0 {
+		return nil
+	}
+	return []remedy.Cause{remedy.Cause{Kind: "stale-cordon", Text: c.st.Cordons.String()}.FixedBy(remedy.Apply)}
+}

@@ -1,0 +1,156 @@
+package facts
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"strings"
+	"time"
+
+	"github.com/ha-install/ha-install/inventory"
+	"github.com/ha-install/ha-install/provision/haproxy"
+	"github.com/ha-install/ha-install/provision/host"
+	"github.com/ha-install/ha-install/provision/internal/declared"
+	"github.com/ha-install/ha-install/provision/internal/diagnose"
+	"github.com/ha-install/ha-install/provision/internal/gatekeeper"
+	"github.com/ha-install/ha-install/provision/internal/handedit"
+	"github.com/ha-install/ha-install/provision/schedule"
+	"github.com/ha-install/ha-install/provision/status/internal/certfiles"
+	"github.com/ha-install/ha-install/provision/units"
+	"github.com/ha-install/ha-install/templates"
+)
+
+// Host is what is known of one host. An empty state means that it was not checked.
+type Host struct {
+	Name              string
+	Role              inventory.Role
+	Zone              string
+	Balances          bool
+	LocalBalancer     bool
+	SSH               string
+	APIServer         string
+	ControllerManager string
+	Scheduler         string
+	Kubelet           string
+	Containerd        string
+	Node              string
+	Version           string
+	Pods              map[string]string
+	NetworkPolicy     string
+	KubeProxy         string
+	EtcdDataGone      bool
+	Units             map[string]string
+	HoldsVIP          bool
+	HoldsIPv6VIP      *bool
+	Backend           *haproxy.View
+	BackendErr        string
+	Conditions        []Condition
+	StrayManifests    []string
+	Unchecked         []string
+	BootID            string
+	Uptime            units.Seconds
+	Clock             *Clock
+	Disks             []Disk
+	Certificates      []Expiry
+	Expires           *Expiry
+	Schedule          *Schedule
+	Renewal           *Renewal
+	KubeletServing    *Expiry
+	HostDetails
+}
+
+// HostDetails are the facts of a host that status judges, but does not publish.
+type HostDetails struct {
+	Address string // internal
+	Held    *host.BusyError
+	Files   gatekeeper.Host
+
+	APIServerAge  time.Duration
+	Late          bool // one of Unchecked got no answer in time
+	ComponentsRun bool // each static pod has a process
+
+	Outdated []string // sentences about processes that have not read their files
+	Unloaded []string // the controllers that are older than their kubeconfig
+	Gaps     []declared.Gap
+	Edits    []handedit.Finding
+	PEM      map[string][]byte // certificates, by file
+	Damaged  certfiles.Damaged
+	// DamagedForKubelet lists the certificates that the kubelet must load, and that do not parse.
+	DamagedForKubelet []string
+	NodeFacts         NodeFacts
+	NodeIPIsSet       bool // its kubelet has a flag with its internal address
+	Logs              Logs // read only if the host has symptoms
+}
+
+// Clock compares a host's clock with the local one.
+type Clock struct{ Offset, Within units.Seconds }
+
+// MinOffset returns the lower bound of the clock's absolute offset.
+func (c Clock) MinOffset() time.Duration {
+	return c.Offset.Duration().Abs() - c.Within.Duration()
+}
+
+func (c Clock) String() string { return fmt.Sprintf("%+.3f s", c.Offset.Duration().Seconds()) }
+
+// Disk is the usage of the file system that holds Path.
+type Disk struct {
+	Path                  string
+	TotalBytes, FreeBytes int64
+	Used, InodesUsed      float64
+	ReadOnly              bool
+}
+
+// Expiry records when a certificate on a host expires.
+type Expiry struct {
+	File, Subject string
+	NotAfter      time.Time
+}
+
+// Schedule is the state of one of a master's timers.
+type Schedule struct {
+	Timer, Result string
+	schedule.State
+	Config templates.BackupConfig
+}
+
+// Renewal is the state of a master's timer that renews its certificates.
+type Renewal struct {
+	Timer       string
+	At          time.Time
+	Outcome     string
+	Result, Err string // of the service, and of the last attempt
+}
+
+// States of a component.
+const (
+	OK             = "ok"
+	NotActive      = "not active"
+	NoAnswerInTime = "no answer in time"
+)
+
+// StatusText returns the state that the result of a check stands for.
+func StatusText(err error) string {
+	if errors.Is(err, context.DeadlineExceeded) {
+		return NoAnswerInTime
+	}
+	if err != nil { // the cause gives this remedy, so each check need not repeat it
+		return strings.ReplaceAll(err.Error(), "; "+host.TunnelRemedy, "")
+	}
+	return OK
+}
+
+// IsBare reports whether a control plane node was found without any certificate.
+func (h Host) IsBare() bool {
+	return h.Role == inventory.RoleControlPlane && h.PEM != nil && len(h.PEM) == 0
+}
+
+// ForbidsTunnels reports whether the sshd of the host has refused a check.
+func (h Host) ForbidsTunnels() bool {
+	return strings.Contains(h.Kubelet+h.APIServer, host.TunnelsForbidden)
+}
+
+// Logs is what the components of a host last said.
+type Logs struct {
+	Findings []diagnose.Finding
+	Err      error
+}

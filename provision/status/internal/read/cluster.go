@@ -1,0 +1,133 @@
+package read
+
+import (
+	"context"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/ha-install/ha-install/inventory"
+	"github.com/ha-install/ha-install/provision/addons"
+	"github.com/ha-install/ha-install/provision/etcd"
+	"github.com/ha-install/ha-install/provision/internal/gatekeeper"
+	"github.com/ha-install/ha-install/provision/internal/handedit"
+	"github.com/ha-install/ha-install/provision/kube"
+	"github.com/ha-install/ha-install/provision/session"
+	"github.com/ha-install/ha-install/provision/status/internal/facts"
+	"github.com/ha-install/ha-install/provision/units"
+	"github.com/ha-install/ha-install/templates/timing"
+)
+
+// Cluster probes everything in parallel, in a round that has started at began. Missing answers are part of the result.
+func Cluster(ctx context.Context, s *session.Session, began time.Time) facts.Cluster {
+	st := newStatus(s.Cluster, began)
+	st.Limit = s.ScaleTimeout(timing.StatusBudget)
+	ctx = timing.WithPatience(ctx, patience(s))
+	ctx, stop := context.WithDeadline(ctx, s.RoundDeadline(began, st.Limit))
+	defer stop()
+	logs := &logReader{session: s, ctx: ctx, hosts: map[string]*facts.Logs{}}
+	looking, enough := context.WithDeadline(ctx, s.RoundDeadline(began, s.ScaleTimeout(timing.StatusEtcdBudget)))
+	defer enough()
+	asked, cancel := context.WithDeadline(ctx, s.RoundDeadline(began, s.ScaleTimeout(timing.StatusHostBudget)))
+	defer cancel()
+	var wg, apis sync.WaitGroup
+	wg.Go(func() {
+		st.Quorum = s.Etcd.ProbeSettled(looking, etcd.Options{ReadOnly: true, Disk: true, Inputs: true})
+	})
+	ready := make(chan *kube.Client, len(st.Hosts))
+	probes, configs := newMasterProbes(s.Cluster), &handedit.Configs{Cluster: s.Cluster}
+	for i, ih := range s.Cluster.Spec.Hosts {
+		st.Hosts[i] = facts.Host{Name: ih.Name, Role: ih.Role, Zone: ih.Zone, Balances: s.Cluster.Balances(ih), SSH: facts.OK}
+		st.Hosts[i].LocalBalancer, st.Hosts[i].Address = s.Cluster.HasLocalBalancer(ih), ih.IP().String()
+		checks := &hostChecks{session: s, ih: ih, st: &st.Hosts[i], logs: logs, configs: configs}
+		wg.Go(func() { checks.run(asked, probes) })
+		if ih.Role == inventory.RoleControlPlane {
+			apis.Go(func() {
+				if st.Hosts[i].APIServer = APIServerStatus(asked, s, ih, ready); st.Hosts[i].APIServer != facts.OK {
+					logs.request(ih)
+				}
+			})
+		}
+	}
+	wg.Go(func() { apis.Wait(); close(ready) })
+	var known apiState
+	var reading gatekeeper.Reading
+	wg.Go(func() {
+		known = queryAPIState(asked, ready)
+		if known.client != nil {
+			wg.Go(func() { st.Extensions = findDeadExtensions(looking, known.client) })
+			wg.Go(func() { st.Addons = addons.States(looking, known.client, withNetwork(s.Cluster)) })
+			wg.Go(func() { reading.API, _ = gatekeeper.ReadAPI(looking, known.client) }) // the hosts' files stand in
+			wg.Go(func() { st.Edits = editedConfigMaps(looking, known.client, configs) })
+			wg.Go(func() { st.LacksKubeProxy = known.lacksKubeProxy(looking, s.Cluster.Spec.Network.CNI) })
+			wg.Go(func() { st.Plugin = checkPlugin(looking, s.Cluster, known.client) })
+		}
+		st.DNS = dnsStatus(looking, s, known)
+	})
+	wg.Go(func() { st.Endpoint = endpointStatus(asked, s, probes) })
+	wg.Wait()
+	known.addTo(asked, s, &st)
+	logs.finish(&st)
+	if distance := timing.LinkOf(ctx).Distance(); distance >= timing.SlowLink {
+		st.LinkRoundTrip = units.Seconds(distance.Round(time.Millisecond))
+	}
+	st.Found, st.Running = find(&st, s.Cluster, reading), runningOperations(st.Hosts)
+	st.Cordons = findCordons(s.Cluster, st.Found, known.nodes)
+	return st
+}
+
+// patience is the user's timeout as a multiple of the default for that many hosts.
+func patience(s *session.Session) float64 {
+	return float64(s.ScaleTimeout(timing.StatusBudget)) / float64(timing.ForHosts(timing.StatusBudget, len(s.Cluster.Spec.Hosts)))
+}
+
+func (a apiState) addTo(ctx context.Context, s *session.Session, st *facts.Cluster) {
+	for i, l := range a.leaders {
+		a.leaders[i].Node, _ = s.MasterByHostname(ctx, l.Node)
+	}
+	a.fill(st, s.Cluster.Spec.Network.CNI.Plugin)
+	if a.client != nil {
+		compareNodes(st, s.Cluster, a.nodes)
+	}
+}
+
+func newStatus(c *inventory.Cluster, began time.Time) facts.Cluster {
+	return facts.Cluster{
+		At:    began.UTC(),
+		Hosts: make([]facts.Host, len(c.Spec.Hosts)),
+		Details: facts.Details{
+			BackupInterval: c.Spec.Backup.Every(),
+			BackupCron:     c.Spec.Backup.Cron(),
+			Lifetime:       c.CertificateLifetime(),
+			Adopted:        c.IsAdopted(),
+		},
+	}
+}
+
+// runningOperations groups the locked hosts by operation.
+func runningOperations(hosts []facts.Host) []facts.Running {
+	var all []facts.Running
+	for _, h := range hosts {
+		if h.Held == nil {
+			continue
+		}
+		i := slices.IndexFunc(all, func(r facts.Running) bool { return r.Operation == h.Held.Holder.Operation })
+		if i < 0 {
+			i, all = len(all), append(all, facts.Running{Holder: h.Held.Holder})
+		}
+		all[i].Hosts = append(all[i].Hosts, h.Name)
+		all[i].Age = max(all[i].Age, units.Seconds(h.Held.Age))
+	}
+	return all
+}
+
+// find asks the gatekeeper what the verbs would find.
+func find(st *facts.Cluster, c *inventory.Cluster, r gatekeeper.Reading) gatekeeper.Found {
+	r.Hosts = map[string]gatekeeper.Host{}
+	for _, h := range st.Hosts {
+		if h.SSH == facts.OK {
+			r.Hosts[h.Name] = h.Files
+		}
+	}
+	return gatekeeper.Find(c, r)
+}

@@ -1,0 +1,86 @@
+package read
+
+import (
+	"bytes"
+	"context"
+	"encoding/json"
+	"fmt"
+	"strings"
+
+	"github.com/ha-install/ha-install/inventory"
+	"github.com/ha-install/ha-install/provision/certs"
+	"github.com/ha-install/ha-install/provision/host"
+	"github.com/ha-install/ha-install/provision/internal/hostio"
+	"github.com/ha-install/ha-install/provision/pki"
+	"github.com/ha-install/ha-install/provision/status/internal/facts"
+	"github.com/ha-install/ha-install/templates"
+)
+
+const timerMissing = "missing"
+
+// renewal reads what shows whether a node's certificates will be renewed in time.
+func (c *hostChecks) renewal(ctx context.Context, h host.Reader) {
+	if !c.session.Cluster.Spec.Certificates.AutoRenew || c.ih.Role == inventory.RoleLoadBalancer {
+		return
+	}
+	c.check("its kubelet's serving certificate", func() error {
+		content, err := hostio.ReadOptional(ctx, h, certs.KubeletServer) // the kubelet may be configured with another
+		if rows, _ := pki.Expiry(map[string][]byte{certs.KubeletServer: content}); len(rows) > 0 {
+			c.st.KubeletServing = &facts.Expiry{File: rows[0].File, Subject: rows[0].Subject, NotAfter: rows[0].NotAfter}
+		}
+		return err
+	})
+	if c.ih.Role != inventory.RoleControlPlane {
+		return
+	}
+	c.check("its renewal timer", func() error {
+		s, err := readTimerStatus(ctx, h, templates.RenewalConfigPath, templates.RenewalStatePath, templates.RenewalTimer, templates.RenewalService)
+		if s != nil {
+			c.st.Renewal = &facts.Renewal{Timer: s.Timer, At: s.At, Outcome: s.Outcome, Result: s.Result, Err: s.Err}
+		} else if err == nil {
+			c.st.Renewal = &facts.Renewal{Timer: timerMissing}
+		}
+		return err
+	})
+}
+
+// ScheduleStatusScript prints a master's backup schedule status, or nothing if it has no
+// schedule. $1 is the configuration, $2 the state, $3 the timer, $4 its service.
+// dash's echo would expand the JSON's backslashes.
+const ScheduleStatusScript = `[ -e "$1" ] || exit 0
+printf 'config=%s\n' "$(tr -d '\n' <"$1")"
+[ ! -e "$2" ] || printf 'state=%s\n' "$(tr -d '\n' <"$2")"
+echo "timer=$(systemctl show --property ActiveState --value "$3")"
+echo "result=$(systemctl show --property Result --value "$4")"
+`
+
+// readScheduleStatus returns nil if the host has no backup schedule.
+func readScheduleStatus(ctx context.Context, h host.Reader) (*facts.Schedule, error) {
+	return readTimerStatus(ctx, h, templates.BackupConfigPath, templates.BackupStatePath, templates.BackupTimer, templates.BackupService)
+}
+
+// readTimerStatus runs ScheduleStatusScript. It returns nil if the host lacks that configuration.
+func readTimerStatus(ctx context.Context, h host.Reader, config, state, timer, service string) (*facts.Schedule, error) {
+	out, err := h.Query(ctx, "sh", "-c", ScheduleStatusScript, "ha-install-schedule", config, state, timer, service)
+	if err != nil || len(bytes.TrimSpace(out)) == 0 {
+		return nil, err
+	}
+	var s facts.Schedule
+	for line := range strings.Lines(string(out)) {
+		key, value, _ := strings.Cut(strings.TrimSpace(line), "=")
+		switch key {
+		case "config":
+			err = json.Unmarshal([]byte(value), &s.Config)
+		case "state":
+			err = json.Unmarshal([]byte(value), &s.State)
+		case "timer":
+			s.Timer = value
+		case "result":
+			s.Result = value
+		}
+		if err != nil {
+			return nil, fmt.Errorf("the host's answer %.80q: %w", line, err)
+		}
+	}
+	return &s, nil
+}
