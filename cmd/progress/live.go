@@ -102,7 +102,12 @@ type liveRow struct {
 	since       time.Time
 	sent        *phase.Transfer
 	detail      string // what it waits for, or the last line of its command
+	work        string // the last measure of what it waits for, taken at measured
+	measured    time.Time
 }
+
+// measureShown is how long a measure hides the wait that it explains. The next one comes sooner.
+const measureShown = 8 * time.Second
 
 // liveModel is the Bubble Tea model of the live view.
 type liveModel struct {
@@ -221,6 +226,10 @@ func (m *liveModel) handle(e phase.Event) {
 func (r *liveRow) handle(e phase.Event) {
 	switch e.Kind {
 	case phase.Progress:
+		if e.Message != "" {
+			r.work, r.measured = e.Message, e.Time
+			return
+		}
 		r.sent = e.Transfer
 	case phase.Waiting:
 		r.detail, r.sent = "waiting for "+format.FirstLine(e.Message), nil
@@ -300,6 +309,9 @@ func (m *liveModel) row(r *liveRow, hosts int, first bool) string {
 		name = ""
 	}
 	line := fmt.Sprintf("  %-13s %-*s %6s  ", name, hosts, r.host, elapsedText(m.now.Sub(r.since)))
+	if m.now.Sub(r.measured) < measureShown {
+		return line + r.work
+	}
 	if r.sent == nil {
 		return line + paint(m.color, dim, r.detail)
 	}

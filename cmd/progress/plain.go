@@ -16,10 +16,11 @@ import (
 type plain struct {
 	out    io.Writer
 	color  bool
-	lines  bool              // show the output of long commands
-	none   string            // the message for a run that changes nothing
-	waits  map[string]string // wordsOf the last waiting message of each phase
-	proof  string            // the last that was shown, unless something has changed since
+	lines  bool                 // show the output of long commands
+	none   string               // the message for a run that changes nothing
+	waits  map[string]string    // wordsOf the last waiting message of each phase
+	shown  map[string]time.Time // when each piece of measured work last got a line
+	proof  string               // the last that was shown, unless something has changed since
 	crowds crowds
 	quiet  bool  // leave out what is expected
 	calm   *calm // set by begin, if quiet
@@ -48,7 +49,22 @@ func wordsOf(message string) string {
 // waitNoticeDelay is how long a phase runs before its waiting is shown.
 const waitNoticeDelay = 2 * time.Second
 
+// measureInterval is the pause between two lines about the same work.
+const measureInterval = 30 * time.Second
+
+// due reports whether a progress event gets a line. Uploads get none.
+func (p *plain) due(e phase.Event) bool {
+	what, _, _ := strings.Cut(e.Message, ": ")
+	unpaced := e.Transfer != nil && e.Transfer.Rate == 0 // the next event has an estimate
+	if what == "" || unpaced || e.Time.Sub(p.shown[what]) < measureInterval {
+		return false
+	}
+	p.shown[what] = e.Time
+	return true
+}
+
 func (p *plain) begin(h RunHead) {
+	p.shown = map[string]time.Time{}
 	if p.waits = map[string]string{}; p.quiet {
 		p.calm = newCalm(h)
 	}
@@ -110,6 +126,10 @@ func (p *plain) format(e phase.Event) string {
 		if words := wordsOf(e.Message); !short && p.waits[who] != words {
 			p.waits[who] = words
 			return row(yellow, "...", "waiting for "+format.FirstLine(e.Message))
+		}
+	case phase.Progress:
+		if p.due(e) {
+			return row(yellow, "...", e.Message)
 		}
 	case phase.Stopped:
 		return row(yellow, "stopped", e.Message)

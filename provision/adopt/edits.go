@@ -69,7 +69,7 @@ func documentsWithoutEnv(c *inventory.Cluster, ih inventory.Host) ([]byte, map[s
 		env[component] = own
 		delete(section, "extraEnvs")
 	}
-	documents, err := kubeadm.InitDocuments(&plain, ih, kubeadm.Init{})
+	documents, err := kubeadm.InitDocuments(&plain, ih, kubeadm.Init{Unpatched: true})
 	return documents, env, err
 }
 

@@ -172,7 +172,7 @@ func explainReadmit(s *session.Session, ih inventory.Host) phase.Change {
 // awaitStableAPIServer waits for a master's API server to be ready several times in a row, because
 // readiness can flap after a start.
 func awaitStableAPIServer(ctx context.Context, s *session.Session, ih inventory.Host) error {
-	ctx, cancel := context.WithTimeout(ctx, timing.RestartTimeout)
+	ctx, cancel := phase.WithStallTimeout(ctx, timing.RestartTimeout, 0)
 	defer cancel()
 	ready, times := gate.UnlessCrashing(s, ih, time.Time{}, gate.APIReady(s, ih)), 0
 	return phase.Wait(ctx, phase.Check{Name: ready.Name, Run: func(ctx context.Context) error {

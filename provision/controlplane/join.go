@@ -51,29 +51,35 @@ func Join(k *node.Kit, ih inventory.Host) phase.Phase {
 				err = restartJoin(ctx, k, ih, found)
 			case joinPromote:
 				phase.Tell(ctx, ih.Name+": an earlier join was interrupted before promotion; resuming it")
-				err = promoteLearner(ctx, k, ih, found.member.ID)
+				err = promoteLearner(ctx, k, ih, found.member.ID, largestDatabase(found.verdict))
 			}
 			if err != nil {
 				return err
 			}
 			return finishJoin(ctx, k, ih)
 		},
-		Undo: func(ctx context.Context) error {
-			if err := awaitJoinSteps(ctx, k.Session, ih); err != nil {
-				return err
-			}
-			found, err := gatherJoinFacts(ctx, k.Session, ih)
-			if err != nil || found.voter() || found.action() == joinFresh {
-				return err
-			}
-			return rollBackJoin(ctx, k, ih, found)
-		},
+		Undo:        func(ctx context.Context) error { return undoJoin(ctx, k, ih) },
 		Gate:        []phase.Check{gate.QuorumWhileJoining(k.Session, "join "+ih.Name, ih), gate.ComponentsRunning(k.Session, ih)},
 		GateTimeout: timing.JoinTimeout,
 		After:       []string{"init"},
 		Explain:     func(ctx context.Context) ([]phase.Change, error) { return explainJoin(ctx, k, ih) },
 		Foresee:     func(context.Context, []string) (phase.State, []phase.Change, error) { return predictJoin(k, ih) },
 	})
+}
+
+func undoJoin(ctx context.Context, k *node.Kit, ih inventory.Host) error {
+	if err := awaitJoinSteps(ctx, k.Session, ih); err != nil {
+		return err
+	}
+	found, err := gatherJoinFacts(ctx, k.Session, ih)
+	if err != nil || found.voter() || found.action() == joinFresh {
+		return err
+	}
+	if worthKeeping(ctx, k.Session, ih, found) {
+		phase.Tell(ctx, ih.Name+": kept the learner with what it has fetched; the same command goes on with it")
+		return nil
+	}
+	return rollBackJoin(ctx, k, ih, found)
 }
 
 // joinFacts is the observed state of a joining master.
@@ -223,6 +229,9 @@ func explainJoin(ctx context.Context, k *node.Kit, ih inventory.Host) ([]phase.C
 		}
 		if d := quorum.Project(v, op); !d.Allowed && d.Definite {
 			return nil, &quorum.Error{What: op.String(), Reason: d.Reason, Run: d.Run, Verdict: v, Decision: &d}
+		}
+		if err := requireSpaceToJoin(ctx, k.Session, ih, found.verdict); err != nil {
+			return nil, err
 		}
 	}
 	member := k.PredictNewMember(ih, &found.verdict)

@@ -173,7 +173,7 @@ func startLearner(ctx context.Context, k *node.Kit, ih inventory.Host, members [
 // that is ready; the gate waits for readiness. A kubelet that has not registered yet is
 // restarted, to skip its back-off of up to 7 s.
 func finishJoin(ctx context.Context, k *node.Kit, ih inventory.Host) error {
-	waiting, cancel := context.WithTimeout(ctx, timing.RestartTimeout)
+	waiting, cancel := phase.WithStallTimeout(ctx, timing.RestartTimeout, 0)
 	defer cancel()
 	backsOff := false
 	knowsNode := phase.Check{Name: "the API server of " + ih.Name + " to know its node", Run: k.WithAPIOf(ih, func(ctx context.Context, client *kube.Client) error {
@@ -211,8 +211,7 @@ func initialCluster(ih inventory.Host, members []quorum.Member) string {
 	return strings.Join(append(parts, ih.Name+"="+own), ",")
 }
 
-// promoteBudget is how long a learner may take to catch up, which includes fetching the
-// whole database. After that the join is rolled back.
+// promoteBudget is how long a learner may make no progress. After that the join is rolled back.
 const promoteBudget = 3 * time.Minute
 
 // addMember adds the host as a learner, starts its control plane components, and promotes
@@ -223,6 +222,9 @@ func addMember(ctx context.Context, k *node.Kit, ih inventory.Host) error {
 	if err != nil {
 		return err
 	}
+	if err := requireSpaceToJoin(ctx, k.Session, ih, verdict); err != nil {
+		return asFailure(err)
+	}
 	adding, cancel := timing.WithTimeout(ctx, etcd.PreGateBudget, timing.SurveyTrips)
 	defer cancel()
 	learner, err := k.Etcd.AddLearner(adding, op.PeerURL, ih.Name)
@@ -232,7 +234,7 @@ func addMember(ctx context.Context, k *node.Kit, ih inventory.Host) error {
 	if err := startLearner(ctx, k, ih, verdict.Members); err != nil {
 		return err
 	}
-	return promoteLearner(ctx, k, ih, learner.ID)
+	return promoteLearner(ctx, k, ih, learner.ID, largestDatabase(verdict))
 }
 
 // A failing kubelet gets less time than a learner, since nothing can start without it.
@@ -262,7 +264,7 @@ func awaitKubelet(ctx context.Context, s *session.Session, ih inventory.Host) er
 
 // installFinalManifests waits until the learner has a raft log, then restarts it with its final
 // manifest and starts the other control plane components. This is safe: a learner has no
-// vote, and the leader resends what it lacks, even mid-snapshot. It is also faster: if
+// vote, and the leader resends what it lacks, even in the middle of a small snapshot. It is also faster: if
 // etcd's first snapshot already contains its own publish request, it waits 7 s for a reply
 // that it has missed (publishV3 in etcd's server.go).
 func installFinalManifests(ctx context.Context, k *node.Kit, ih inventory.Host, id quorum.MemberID) error {
@@ -284,12 +286,17 @@ func installFinalManifests(ctx context.Context, k *node.Kit, ih inventory.Host, 
 }
 
 // promoteLearner makes the learner a voter once it has caught up and a fresh quorum check passes.
-func promoteLearner(ctx context.Context, k *node.Kit, ih inventory.Host, id quorum.MemberID) error {
+func promoteLearner(ctx context.Context, k *node.Kit, ih inventory.Host, id quorum.MemberID, database int64) error {
 	phase.Say(ctx, fmt.Sprintf("learner %s gets its vote when it has caught up", id))
 	if err := awaitKubelet(ctx, k.Session, ih); err != nil {
 		return err
 	}
-	starting, cancel := timing.WithTimeout(ctx, promoteBudget, timing.SurveyTrips)
+	if database > etcd.SmallDatabase {
+		if err := awaitDatabase(ctx, k.Session, ih); err != nil {
+			return err
+		}
+	}
+	starting, cancel := phase.WithStallTimeout(ctx, promoteBudget, timing.SurveyTrips)
 	defer cancel()
 	if err := installFinalManifests(starting, k, ih, id); err != nil {
 		return err

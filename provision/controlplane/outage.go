@@ -44,7 +44,7 @@ func AwaitOnlyMaster(ctx context.Context, s *session.Session) error {
 		return nil
 	}
 	ih := s.Cluster.ControlPlanes()[0]
-	waiting, cancel := context.WithTimeout(ctx, onlyMasterPatience)
+	waiting, cancel := phase.WithStallTimeout(ctx, onlyMasterPatience, 0)
 	defer cancel()
 	err := phase.Wait(waiting, gate.UnlessCrashing(s, ih, time.Time{}, gate.APIReady(s, ih)))
 	if err == nil || ctx.Err() != nil {

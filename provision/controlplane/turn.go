@@ -53,7 +53,7 @@ type Turn struct {
 	TookEffect []phase.Check
 	// Proofs are the caller's own. They follow the common ones.
 	Proofs []phase.Check
-	// Timeout bounds all proofs together; default: timing.RestartTimeout.
+	// Timeout bounds all proofs together, from the last progress; default: timing.RestartTimeout.
 	Timeout time.Duration
 
 	Exceptions

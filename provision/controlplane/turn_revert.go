@@ -80,7 +80,7 @@ func readFormerFiles(ctx context.Context, h host.Reader, paths []string) (*forme
 
 // awaitComponents waits for a master that has just been restarted.
 func (t *activeTurn) awaitComponents(ctx context.Context) error {
-	ctx, cancel := context.WithTimeout(ctx, t.timeout())
+	ctx, cancel := phase.WithStallTimeout(ctx, t.timeout(), 0)
 	defer cancel()
 	return phase.Wait(ctx, gate.UnlessCrashing(t.s, t.Host, time.Now(), gate.ComponentsHealthy(t.s, t.Host)))
 }

@@ -123,38 +123,6 @@ func (c *conn) write(ctx context.Context) *quorum.Write {
 	return w
 }
 
-// hashAll takes HashKV at one revision that every member has: the lowest of
-// those that they had after a read through quorum.
-func hashAll(ctx context.Context, views []quorum.View, conns []*conn) {
-	var rev int64
-	for _, v := range views {
-		if v.Last != nil && !v.Last.Learner && (rev == 0 || v.Last.Revision < rev) {
-			rev = v.Last.Revision
-		}
-	}
-	if rev == 0 {
-		return
-	}
-	ctx, cancel := context.WithTimeout(ctx, hashTimeout)
-	defer cancel()
-	var wg sync.WaitGroup
-	for i := range views {
-		v, c := &views[i], conns[i]
-		if c == nil || v.Last == nil || v.Last.Learner {
-			continue
-		}
-		wg.Go(func() {
-			r, err := c.maint.HashKV(ctx, "", rev)
-			if err != nil {
-				v.HashErr = reason(err)
-				return
-			}
-			v.Hash = &quorum.Hash{Revision: rev, CompactRevision: r.CompactRevision, Sum: r.Hash}
-		})
-	}
-	wg.Wait()
-}
-
 func text(err error) string {
 	if err == nil {
 		return ""

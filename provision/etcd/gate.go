@@ -5,27 +5,33 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/ha-install/ha-install/provision/phase"
 	"github.com/ha-install/ha-install/provision/quorum"
 	"github.com/ha-install/ha-install/templates/timing"
 )
 
-const gatePoll = 500 * time.Millisecond
+// The pause between two probes grows as a wait goes on, since each probe is a write.
+const (
+	gatePoll    = 500 * time.Millisecond
+	maxGatePoll = 3 * time.Second
+)
 
 // Gate probes until w holds, and returns the last verdict. It fails with *quorum.Error when
-// budget expires, or at once if waiting cannot help: a ghost, a stray learner, SPLIT, an
+// budget passes without progress, or at once if waiting cannot help: a ghost, a stray learner, SPLIT, an
 // alarm, or an operation that recovery would not allow. On a healthy cluster it takes one
 // election timeout, or one probe if recent samples exist.
 func (m *Members) Gate(ctx context.Context, w quorum.Want, budget time.Duration) (quorum.Verdict, error) {
 	if w.Seen != nil && w.Check(*w.Seen) == nil {
 		return *w.Seen, nil
 	}
-	whole := ctx
-	ctx, cancel := timing.WithTimeout(ctx, budget, timing.SurveyTrips)
+	whole, began := ctx, time.Now()
+	ctx, cancel := phase.WithStallTimeout(ctx, budget, timing.SurveyTrips)
 	defer cancel()
 	var last quorum.Verdict
 	var miss *quorum.Shortfall
+	g := gating{m: m, want: w, lags: map[quorum.MemberID]uint64{}}
 	for {
-		v := m.Probe(ctx, Options{Hash: w.Hash, NoSpace: w.NoSpace})
+		v := g.probe(ctx)
 		if !cutShort(ctx) || miss == nil {
 			last, miss = v, w.Check(v)
 		}
@@ -38,7 +44,7 @@ func (m *Members) Gate(ctx context.Context, w quorum.Want, budget time.Duration)
 		case miss.Definite:
 			return last, miss.Err(w, last, nil)
 		}
-		wait := gatePoll
+		wait := min(max(gatePoll, time.Since(began)/50), maxGatePoll)
 		if left := quorum.ElectionTimeout - last.StableFor.Duration(); miss.OnlyStability && left > 0 {
 			wait = left
 		}
@@ -50,9 +56,57 @@ func (m *Members) Gate(ctx context.Context, w quorum.Want, budget time.Duration)
 			if whole.Err() != nil {
 				return last, miss.Err(w, last, whole.Err())
 			}
-			return last, miss.Err(w, last, fmt.Errorf("not within %s: %w", quorum.ShortDuration(budget), err))
+			return last, miss.Err(w, last, phase.NameStall(ctx, fmt.Errorf("not within %s: %w", quorum.ShortDuration(budget), err)))
 		}
 	}
+}
+
+const (
+	// hashAttempts is how many hashes of large databases extend a gate. A compaction may spoil one.
+	hashAttempts = 3
+	// lagStep is how many entries a member must gain on the leader, for that to be progress.
+	lagStep = 100
+)
+
+// gating is what one Gate remembers of the work that grows with the data.
+type gating struct {
+	m      *Members
+	want   quorum.Want
+	hashes int                        // of large databases
+	lags   map[quorum.MemberID]uint64 // the least of each member so far
+}
+
+// probe hashes large databases only when all else holds.
+func (g *gating) probe(ctx context.Context) quorum.Verdict {
+	o := Options{Hash: g.want.Hash, NoSpace: g.want.NoSpace, onlySmall: true}
+	v, hashed := g.m.probe(ctx, o)
+	if g.catchesUp(v) {
+		phase.Progressed(ctx)
+	}
+	if !o.Hash || hashed || g.want.OnlySmall || g.want.Check(v) != nil {
+		return v
+	}
+	g.hashes++
+	o.onlySmall, o.retry = false, g.hashes > hashAttempts
+	return g.m.Probe(ctx, o)
+}
+
+// catchesUp reports whether a member is closer to the leader than ever before. After a long fetch,
+// a learner still lacks all that was written meanwhile.
+func (g *gating) catchesUp(v quorum.Verdict) (closer bool) {
+	var ahead uint64
+	for _, m := range v.Members {
+		ahead = max(ahead, m.AppliedIndex)
+	}
+	for _, m := range v.Members {
+		lag := ahead - m.AppliedIndex
+		least, known := g.lags[m.ID]
+		if m.AppliedIndex > 0 && (!known || lag+lagStep <= least) {
+			g.lags[m.ID] = lag
+			closer = closer || known
+		}
+	}
+	return closer
 }
 
 // cutShort reports whether the deadline may have truncated the last probe, which then

@@ -11,14 +11,16 @@ import (
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 	clientv3 "go.etcd.io/etcd/client/v3"
 
+	"github.com/ha-install/ha-install/provision/phase"
 	"github.com/ha-install/ha-install/provision/quorum"
+	"github.com/ha-install/ha-install/templates/timing"
 )
 
-// maintenanceTimeout bounds a compaction or defragmentation of up to 8 GB, etcd's recommended maximum.
-const maintenanceTimeout = 10 * time.Minute
+// maintenancePatience is how long a compaction or defragmentation may take without progress.
+const maintenancePatience = 10 * time.Minute
 
 // Defragment rewrites the database of the member on an inventory host to release its free
-// space. The member serves no requests meanwhile.
+// space. The member serves no requests meanwhile, so only its host can tell the caller of progress.
 func (m *Members) Defragment(ctx context.Context, host string) error {
 	at := slices.IndexFunc(m.targets, func(t Target) bool { return t.Name == host })
 	if at < 0 {
@@ -37,8 +39,10 @@ func (m *Members) Compact(ctx context.Context, revision int64) error {
 	for i, t := range m.targets {
 		upTo := revision - int64(len(m.targets)-1-i)
 		err := m.maintain(ctx, t, fmt.Sprintf("compact to revision %d", upTo), func(ctx context.Context, c *conn) error {
-			_, err := c.Client.Compact(ctx, upTo, clientv3.WithCompactPhysical())
-			return err
+			return phase.Wait(ctx, phase.Tracked(phase.Check{Name: "the compaction", Run: func(ctx context.Context) error {
+				_, err := c.Client.Compact(ctx, upTo, clientv3.WithCompactPhysical())
+				return phase.Final(err)
+			}}, c.freed(t.Name)))
 		})
 		if err != nil && !errors.Is(err, rpctypes.ErrCompacted) {
 			return err
@@ -47,13 +51,30 @@ func (m *Members) Compact(ctx context.Context, revision int64) error {
 	return nil
 }
 
+// freed measures a compaction by the free space in the database.
+func (c *conn) freed(host string) func(context.Context) (phase.Measure, error) {
+	return func(ctx context.Context) (phase.Measure, error) {
+		s, err := c.status(ctx)
+		if err != nil {
+			return phase.Measure{}, err
+		}
+		return phase.Measure{What: "etcd on " + host + " frees old revisions", Done: s.DBSize - s.DBInUse}, nil
+	}
+}
+
 // maintain runs a maintenance call on one member, over its host's connection.
 func (m *Members) maintain(ctx context.Context, t Target, what string, do func(context.Context, *conn) error) error {
 	a := m.try(ctx, t.ClientURL, t)
 	if a.conn == nil {
 		return fmt.Errorf("%s: %s: etcd: %s", t.Name, what, a.attempt.Err)
 	}
-	if err := m.actWithin(ctx, maintenanceTimeout, func(ctx context.Context) error { return do(ctx, a.conn) }); err != nil {
+	ctx, cancel := phase.WithStallTimeout(ctx, maintenancePatience, timing.CallTrips)
+	defer cancel()
+	err := m.mayAct(ctx)
+	if err == nil {
+		err = do(ctx, a.conn)
+	}
+	if err != nil {
 		return fmt.Errorf("%s: %s: %w", t.Name, what, err)
 	}
 	return nil

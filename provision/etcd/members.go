@@ -213,19 +213,22 @@ func (m *Members) downSince(peerURL string, answered bool) time.Time {
 
 // act makes one change within CallTimeout, if it is allowed.
 func (m *Members) act(ctx context.Context, f func(context.Context) error) error {
-	return m.actWithin(ctx, CallTimeout, f)
-}
-
-// actWithin is act with a custom timeout.
-func (m *Members) actWithin(ctx context.Context, budget time.Duration, f func(context.Context) error) error {
-	if m.before != nil {
-		if err := m.before(ctx); err != nil {
-			return &notAllowedError{err}
-		}
+	if err := m.mayAct(ctx); err != nil {
+		return err
 	}
-	ctx, cancel := timing.WithTimeout(ctx, budget, timing.CallTrips)
+	ctx, cancel := timing.WithTimeout(ctx, CallTimeout, timing.CallTrips)
 	defer cancel()
 	return f(ctx)
+}
+
+func (m *Members) mayAct(ctx context.Context) error {
+	if m.before == nil {
+		return nil
+	}
+	if err := m.before(ctx); err != nil {
+		return &notAllowedError{err}
+	}
+	return nil
 }
 
 // notAllowedError wraps a veto of the before hook, which is never retried.

@@ -26,10 +26,18 @@ type Options struct {
 	Inputs   bool // attach the raw View to each row of the verdict
 	// NoSpace ignores NOSPACE alarms and skips the write probe, for the steps that precede disarming.
 	NoSpace bool
+
+	onlySmall bool // Hash leaves out large databases
+	retry     bool // the hash does not count as progress
 }
 
 // Probe observes and assesses the cluster once, and stores the sample.
 func (m *Members) Probe(ctx context.Context, o Options) quorum.Verdict {
+	v, _ := m.probe(ctx, o)
+	return v
+}
+
+func (m *Members) probe(ctx context.Context, o Options) (_ quorum.Verdict, hashed bool) {
 	o.ReadOnly = o.ReadOnly || o.NoSpace
 	obs := m.Observe(ctx, o)
 	raised := len(obs.Alarms)
@@ -43,7 +51,7 @@ func (m *Members) Probe(ctx context.Context, o Options) quorum.Verdict {
 	if ctx.Err() == nil {
 		m.remember(v.Sample())
 	}
-	return v
+	return v, obs.Hashed
 }
 
 // ProbeSettled probes the cluster. If it may be changing and ctx allows, it probes again after an
@@ -72,7 +80,7 @@ func (m *Members) Observe(ctx context.Context, o Options) quorum.Observation {
 	ctx, cancel := timing.WithTimeout(ctx, observeBudget, timing.SurveyTrips)
 	defer cancel()
 	o.ReadOnly = o.ReadOnly || m.readOnly
-	obs := quorum.Observation{ReadOnly: o.ReadOnly, Hashed: o.Hash, Inputs: o.Inputs, Views: make([]quorum.View, len(m.targets))}
+	obs := quorum.Observation{ReadOnly: o.ReadOnly, Inputs: o.Inputs, Views: make([]quorum.View, len(m.targets))}
 	for _, t := range m.targets {
 		obs.Hosts = append(obs.Hosts, quorum.Host{Name: t.Name, PeerURL: t.PeerURL})
 	}
@@ -92,8 +100,9 @@ func (m *Members) Observe(ctx context.Context, o Options) quorum.Observation {
 	once.Wait()
 	catchUp(ctx, obs.Views, conns)
 	obs.At = m.now() // when leader and term were read, however long the hash takes
-	if o.Hash {
-		hashAll(whole, obs.Views, conns)
+	obs.Hashed = o.Hash && !(o.onlySmall && anyLarge(obs.Views))
+	if obs.Hashed {
+		hashAll(whole, obs.Views, conns, !o.retry)
 	}
 	m.mu.Lock()
 	obs.History = slices.Clone(m.history)

@@ -15,6 +15,5 @@ const (
 	JoinGateBudget    = 8 * time.Minute  // after a join
 	RestartGateBudget = 5 * time.Minute  // after one static pod's restart
 
-	hashTimeout   = 60 * time.Second // HashKV reads the whole database
-	observeBudget = 6 * time.Second  // a whole observation, whatever hangs
+	observeBudget = 6 * time.Second // a whole observation, whatever hangs
 )

@@ -103,7 +103,7 @@ func (r *Rebuild) defragmentIfUseful(ctx context.Context, ih inventory.Host) err
 			return err
 		}
 	}
-	if err := r.Etcd.Defragment(ctx, ih.Name); err != nil {
+	if err := controlplane.DefragmentMember(ctx, r.Session, ih); err != nil {
 		return err
 	}
 	after, err := r.Etcd.MemberStatus(ctx, ih.Name)

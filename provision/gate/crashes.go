@@ -87,7 +87,7 @@ func (w *crashWatch) look(ctx context.Context) error {
 }
 
 func (w *crashWatch) over(c phase.Check) phase.Check {
-	c = endedBy(w.look, c)
+	c = whileLoading(w.s, w.ih, endedBy(w.look, c))
 	run := c.Run
 	c.Run = func(ctx context.Context) error {
 		if w.began.IsZero() && !phase.Ahead(ctx) {

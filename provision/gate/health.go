@@ -25,22 +25,22 @@ import (
 // ComponentsRunning waits for a master's own API server, for its Node to have the control plane
 // label, and for the processes of its four components. It needs no mirror pod.
 func ComponentsRunning(s *session.Session, ih inventory.Host) phase.Check {
-	return phase.Check{Name: "the control plane of " + ih.Name, Run: func(ctx context.Context) error {
+	return whileLoading(s, ih, phase.Check{Name: "the control plane of " + ih.Name, Run: func(ctx context.Context) error {
 		_, _, err := runningComponents(ctx, s, ih)
 		return err
-	}}
+	}})
 }
 
 // ComponentsHealthy extends ComponentsRunning by calling the four pods' health endpoints
 // directly. The kubelet's own probes can lag by up to 20 s.
 func ComponentsHealthy(s *session.Session, ih inventory.Host) phase.Check {
-	return phase.Check{Name: "the control plane of " + ih.Name, Run: func(ctx context.Context) error {
+	return whileLoading(s, ih, phase.Check{Name: "the control plane of " + ih.Name, Run: func(ctx context.Context) error {
 		h, m, err := runningComponents(ctx, s, ih)
 		if err != nil {
 			return err
 		}
 		return m.Probe(ctx, h)
-	}}
+	}})
 }
 
 func runningComponents(ctx context.Context, s *session.Session, ih inventory.Host) (h host.Host, m staticpod.Master, err error) {
@@ -70,6 +70,10 @@ func runningComponents(ctx context.Context, s *session.Session, ih inventory.Hos
 
 // APIReady waits for a master's own API server.
 func APIReady(s *session.Session, ih inventory.Host) phase.Check {
+	return whileLoading(s, ih, apiReady(s, ih))
+}
+
+func apiReady(s *session.Session, ih inventory.Host) phase.Check {
 	return phase.Check{Name: "the API server of " + ih.Name, Run: s.WithAPIOf(ih, func(ctx context.Context, client *kube.Client) error {
 		return client.Readyz(ctx)
 	})}
@@ -153,6 +157,10 @@ func inactiveBalancers(ctx context.Context, s *session.Session) string {
 // seconds before it serves, which would stall the quorum gate's requests. This check uses
 // a short timeout and retries.
 func EtcdServes(s *session.Session, ih inventory.Host) phase.Check {
+	return whileLoading(s, ih, etcdServes(s, ih))
+}
+
+func etcdServes(s *session.Session, ih inventory.Host) phase.Check {
 	return phase.Check{Name: "etcd on " + ih.Name + " to start", Run: func(ctx context.Context) error {
 		config, err := s.EtcdTLS(ctx, ih)
 		if err != nil {

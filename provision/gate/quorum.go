@@ -47,9 +47,13 @@ func QuorumWith(s *session.Session, want quorum.Want, voters ...inventory.Host) 
 	}}
 }
 
-// AllMastersVote checks for one voter per master, no learner, one cluster ID and equal data hashes.
+// AllMastersVote checks for one voter per master, no learner, one cluster ID and equal data hashes. A run
+// that has changed nothing compares only small databases, so that its time does not grow with the data.
 func AllMastersVote(s *session.Session) phase.Check {
-	return QuorumWith(s, quorum.Want{What: "verify", Voters: len(s.Cluster.ControlPlanes()), AllHealthy: true, Hash: true})
+	return phase.Check{Name: "quorum", Run: func(ctx context.Context) error {
+		want := quorum.Want{What: "verify", Voters: len(s.Cluster.ControlPlanes()), AllHealthy: true, Hash: true, OnlySmall: s.Unchanged()}
+		return QuorumWith(s, want).Run(ctx)
+	}}
 }
 
 // Allow checks quorum afresh, predicts the effect of op, and prints both. It returns an

@@ -12,6 +12,7 @@ import (
 	"github.com/ha-install/ha-install/provision/etcddata"
 	"github.com/ha-install/ha-install/provision/failure"
 	"github.com/ha-install/ha-install/provision/gate"
+	"github.com/ha-install/ha-install/provision/host"
 	"github.com/ha-install/ha-install/provision/layout"
 	"github.com/ha-install/ha-install/provision/node"
 	"github.com/ha-install/ha-install/provision/phase"
@@ -37,6 +38,9 @@ func Defragment(all bool) session.Workflow {
 		if err := requireNoAlarms("defragment", v, quorum.KindNoSpace, quorum.KindCorrupt); err != nil {
 			return nil, err
 		}
+		if err := requireSpace(ctx, k.Session, all); err != nil {
+			return nil, err
+		}
 		stages := []phase.Stage{phase.One(balancer.ReadmitAll(k.Session))}
 		for _, ih := range etcddata.LeaderLast(k.Session, v) {
 			stages = append(stages, phase.Chain(defragment(k.Session, ih, all).Phases(k)...))
@@ -44,6 +48,18 @@ func Defragment(all bool) session.Workflow {
 		return append(stages, phase.One(verifyVoters(k.Session))), nil
 	})
 	return inTurns(w)
+}
+
+// requireSpace refuses before the first member's turn, if a later one could not have its own. A member that
+// does not answer is left to the gates.
+func requireSpace(ctx context.Context, s *session.Session, all bool) error {
+	return s.Each(ctx, s.Cluster.ControlPlanes(), func(ctx context.Context, ih inventory.Host, _ host.Host) error {
+		member, err := s.Etcd.MemberStatus(ctx, ih.Name)
+		if err != nil || !all && !etcddata.WorthDefragmenting(member) {
+			return nil
+		}
+		return controlplane.RequireSpaceToDefragment(ctx, s, ih, member)
+	})
 }
 
 // defragment defragments one member while no alarm is active.
@@ -74,7 +90,7 @@ func defragmentOperation(ih inventory.Host) quorum.Operation {
 func defragmentMember(ctx context.Context, s *session.Session, ih inventory.Host) error {
 	before, err := s.Etcd.MemberStatus(ctx, ih.Name)
 	if err == nil {
-		err = s.Etcd.Defragment(ctx, ih.Name)
+		err = controlplane.DefragmentMember(ctx, s, ih)
 	}
 	if err != nil {
 		return err

@@ -15,7 +15,7 @@ const (
 	Started  EventKind = "started"
 	Waiting  EventKind = "waiting"  // Message completes "waiting for ...": the check, and what it last saw
 	Output   EventKind = "output"   // a line of a long command
-	Progress EventKind = "progress" // upload progress; Transfer has the bytes
+	Progress EventKind = "progress" // of an upload, or with a Message of a Measure; Transfer has the bytes
 	Notice   EventKind = "notice"   // something the operator should read: a quorum table, a warning
 	Undoing  EventKind = "undoing"  // Message is the cause
 	Finished EventKind = "finished" // changed, and the gate passed

@@ -33,7 +33,7 @@ type Phase struct {
 	// Gate must pass after Do. It also runs when Do was skipped, so a resumed run
 	// verifies each step before it continues.
 	Gate []Check
-	// GateTimeout bounds the polling of Gate; 0 means DefaultGateTimeout.
+	// GateTimeout bounds the polling of Gate, and starts again with all progress; 0 means DefaultGateTimeout.
 	GateTimeout time.Duration
 	// Undo rolls back a failed Do, on a context that survives an interrupt. It never runs
 	// after a failed gate: reverting a completed membership change would be guesswork.

@@ -90,7 +90,7 @@ func (r *Runner) Run(ctx context.Context, stages []Stage) error {
 			return err
 		}
 		r.announceLeftOut()
-		err := r.runStage(ctx, s)
+		err := r.runStage(withActivity(ctx), s)
 		if errors.Is(err, errStopped) {
 			return r.progress.error(stages)
 		}
@@ -281,7 +281,7 @@ func (r *Runner) gate(ctx context.Context, p *Phase, skipped bool) error {
 	}
 	ctx, stop := r.stoppableContext(checking(ctx, true), grace)
 	defer stop()
-	ctx, cancel := timing.WithTimeout(ctx, p.gateTimeout(), timing.StepTrips)
+	ctx, cancel := WithStallTimeout(ctx, p.gateTimeout(), timing.StepTrips)
 	defer cancel()
 	for _, c := range p.Gate {
 		if err := Wait(ctx, c); err != nil {
@@ -341,7 +341,7 @@ func Wait(ctx context.Context, c Check) error {
 			err = last // the deadline has cut this attempt short, whatever it says
 		}
 		if err == nil || errors.As(err, &final) {
-			return err
+			return NameStall(ctx, err)
 		}
 		last = err
 		if text := c.Name + ": " + err.Error(); ctx.Err() == nil && (text != said || time.Since(at) >= remindEvery) {
@@ -349,7 +349,7 @@ func Wait(ctx context.Context, c Check) error {
 			said, at = text, time.Now()
 		}
 		if !Pause(ctx, c.poll(time.Since(began))) {
-			return fmt.Errorf("waiting for %s: %w; last seen: %w", c.Name, ctx.Err(), err)
+			return NameStall(ctx, fmt.Errorf("waiting for %s: %w; last seen: %w", c.Name, ctx.Err(), err))
 		}
 	}
 }

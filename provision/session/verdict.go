@@ -20,13 +20,16 @@ type cachedVerdict struct {
 // verdictTTL is how long phases that change nothing may reuse a cached verdict.
 const verdictTTL = time.Second
 
+// Unchanged reports whether the run has not begun any change yet. That is always so in a plan.
+func (s *Session) Unchanged() bool { return s.lock == nil || s.lock.changes.Load() == 0 }
+
 // verdictAhead judges want by the one verdict that all phases of a look-ahead share. It waits for
 // nothing but a stable leader.
 func (s *Session) verdictAhead(ctx context.Context, want quorum.Want, budget time.Duration) (quorum.Verdict, error) {
 	v, err := phase.AskOnce(ctx, s.Etcd, func() (quorum.Verdict, error) {
 		ctx, giveUp := context.WithCancel(ctx)
 		defer giveUp()
-		least := quorum.Want{Learners: quorum.AnyLearners, Hash: true}
+		least := quorum.Want{Learners: quorum.AnyLearners, Hash: true, OnlySmall: true}
 		least.Watch = func(v quorum.Verdict, _ string) {
 			if miss := least.Check(v); miss != nil && !miss.OnlyStability {
 				giveUp()
@@ -60,7 +63,7 @@ func (s *Session) AwaitVerdict(ctx context.Context, want quorum.Want, budget tim
 	for _, ih := range s.absentMasters() {
 		want.Missing = append(slices.Clip(want.Missing), layout.PeerURL(ih))
 	}
-	if phase.Ahead(ctx) {
+	if phase.Ahead(ctx) && (!want.Hash || want.OnlySmall) {
 		return s.verdictAhead(ctx, want, budget)
 	}
 	if s.lock == nil || want.Hash || want.NoSpace { // no change counter, or not the kind of check that is cached

@@ -123,6 +123,12 @@ func (u *clusterUpgrade) pendingOnMaster(ctx context.Context, ih inventory.Host,
 	for _, difference := range m.Differences() {
 		pending = append(pending, phase.Change{Kind: phase.ChangeReload, Name: kubehost.ManifestDir, Text: difference})
 	}
+	for _, component := range inventory.StaticPods {
+		manifest, known := m.Manifests[component]
+		if known && u.Outage() == nil && kubeadm.LacksProbes(u.Cluster, manifest.Pod.Spec.Containers[0]) { // they alone are not worth an outage
+			pending = append(pending, phase.Change{Kind: phase.ChangeFile, Name: staticpod.Path(component), Text: "probes that leave time for a large database"})
+		}
+	}
 	for _, path := range m.UnreadFiles() {
 		pending = append(pending, phase.Change{Kind: phase.ChangeReload, Name: path, Text: "changed since the API server started"})
 	}

@@ -1,6 +1,7 @@
 package kubeadm
 
 import (
+	"cmp"
 	"encoding/json"
 	"fmt"
 	"net"
@@ -23,27 +24,23 @@ type Volume = v1beta4.HostPathMount
 // APIVersion is the only version of kubeadm's documents that this package reads and writes.
 var APIVersion = v1beta4.SchemeGroupVersion.String()
 
-// patchDir is where kubeadm finds an adopted cluster's patches.
-const patchDir = "/var/lib/ha-install/kubeadm/patches"
-
-func hasPatches(c *inventory.Cluster) bool { return c.IsAdopted() && len(c.Spec.Adopted.Patches) > 0 }
+// patchDir is where kubeadm finds the patches of the static pods. Older documents on a host name
+// the directory "patches" beside it, whose files stay as they are.
+const patchDir = "/var/lib/ha-install/kubeadm/pod-patches"
 
 // PatchFiles returns the files that InitDocuments refers to. Every component has one, so
-// that no patch outlives its place in the inventory.
+// that no patch outlives its place in the inventory. An adopted cluster's own patch comes last, and wins.
 func PatchFiles(c *inventory.Cluster) (files []templates.File, err error) {
-	if !hasPatches(c) {
-		return nil, nil
-	}
 	for _, name := range inventory.StaticPods {
-		patch, given := c.Spec.Adopted.Patches[name]
-		if !given {
-			patch = struct{}{}
+		content := cmp.Or(probePatches[name], "{}") + "\n"
+		if c.IsAdopted() && c.Spec.Adopted.Patches[name] != nil {
+			own, err := json.Marshal(c.Spec.Adopted.Patches[name])
+			if err != nil {
+				return nil, fmt.Errorf("spec.adopted.patches.%s: %w", name, err)
+			}
+			content += "---\n" + string(own) + "\n"
 		}
-		content, err := json.Marshal(patch)
-		if err != nil {
-			return nil, fmt.Errorf("spec.adopted.patches.%s: %w", name, err)
-		}
-		files = append(files, templates.File{Path: patchDir + "/" + name + "+strategic.json", Mode: 0o600, Content: content})
+		files = append(files, templates.File{Path: patchDir + "/" + name + "+strategic.yaml", Mode: 0o600, Content: []byte(content)})
 	}
 	return files, nil
 }

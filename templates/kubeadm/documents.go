@@ -40,6 +40,8 @@ type Init struct {
 	// "cp-1=https://198.51.100.21:2380,...", itself included. Empty: kubeadm's
 	// own, which names only the host itself.
 	InitialCluster string
+	// Unpatched is for a host that lacks PatchFiles.
+	Unpatched bool
 }
 
 func (o Init) etcdArgs() []v1beta4.Arg {
@@ -144,7 +146,7 @@ func initConfiguration(c *inventory.Cluster, h inventory.Host, o Init) (map[stri
 		SkipPhases: []string{"show-join-command"},
 		Timeouts:   &v1beta4.Timeouts{KubernetesAPICall: &metav1.Duration{Duration: firstResponseTimeout}},
 	}
-	if hasPatches(c) {
+	if !o.Unpatched {
 		doc.Patches = &v1beta4.Patches{Directory: patchDir}
 	}
 	return fields.Object(doc)

@@ -2,7 +2,7 @@ package timing
 
 import "time"
 
-// Gate timeouts. A join gets longer than a restart: it starts all control plane components
+// Gate timeouts, which count from the last progress. A join gets longer than a restart: it starts all control plane components
 // for the first time.
 const (
 	JoinTimeout    = 8 * time.Minute

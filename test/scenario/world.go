@@ -14,6 +14,7 @@ import (
 	"github.com/ha-install/ha-install/provision/drill"
 	"github.com/ha-install/ha-install/provision/etcddata"
 	"github.com/ha-install/ha-install/provision/firewall"
+	"github.com/ha-install/ha-install/provision/gate"
 	"github.com/ha-install/ha-install/provision/haproxy"
 	"github.com/ha-install/ha-install/provision/history"
 	"github.com/ha-install/ha-install/provision/hostfiles"
@@ -86,6 +87,7 @@ func NewWorld(t testing.TB, c *inventory.Cluster) *sim.World {
 	w.Script(status.CertificatesScript, func(h *sim.Host, args []string) ([]byte, error) { return h.Certificates(args), nil })
 	w.Script(versions.Script, func(h *sim.Host, args []string) ([]byte, error) { return h.Versions(args), nil })
 	w.Script(controlplane.StaticPodsScript, (*sim.Host).StaticPods)
+	w.Script(gate.LoadScript, (*sim.Host).Load)
 	w.Script(controlplane.EtcdCommandScript, func(h *sim.Host, _ []string) ([]byte, error) { return h.EtcdCommand(), nil })
 	return w
 }

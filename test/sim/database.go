@@ -25,12 +25,8 @@ import (
 
 // HashKV hashes the same records that a snapshot holds.
 func (s *etcdServer) HashKV(ctx context.Context, q *pb.HashKVRequest) (r *pb.HashKVResponse, err error) {
-	if takes := s.h.HashTakes; takes > 0 {
-		select {
-		case <-time.After(takes):
-		case <-ctx.Done():
-			return nil, ctx.Err()
-		}
+	if err := spend(ctx, s.h.HashTakes+s.h.readTime()); err != nil {
+		return nil, err
 	}
 	err = s.with(ctx, "hash", false, false, func(head *pb.ResponseHeader, _ *member) error {
 		upTo := max(s.h.w.etcd.revision, 1)
@@ -46,21 +42,29 @@ func (s *etcdServer) HashKV(ctx context.Context, q *pb.HashKVRequest) (r *pb.Has
 // pieceSize is the size of one snapshot message. A fault may occur between any two.
 const pieceSize = 16 << 10
 
+// piecePause is the longest pause between two messages of a database with weight.
+const piecePause = 5 * time.Second
+
 // Snapshot streams a real database with its SHA-256.
 func (s *etcdServer) Snapshot(_ *pb.SnapshotRequest, stream pb.Maintenance_SnapshotServer) error {
 	var data []byte
-	for i := 0; i == 0 || i < len(data); i += pieceSize {
+	takes, size := s.h.readTime(), pieceSize
+	for i := 0; i == 0 || i < len(data); i += size {
 		var r *pb.SnapshotResponse
 		err := s.with(stream.Context(), "snapshot", false, false, func(*pb.ResponseHeader, *member) error {
 			if i == 0 {
 				data = s.h.database()
+				size = min(pieceSize, 1+len(data)/int(1+takes/piecePause))
 			}
-			end := min(i+pieceSize, len(data))
+			end := min(i+size, len(data))
 			r = &pb.SnapshotResponse{Blob: data[i:end], RemainingBytes: uint64(len(data) - end), Version: s.h.EtcdVersion()}
 			return nil
 		})
 		if err == nil {
 			err = stream.Send(r)
+		}
+		if err == nil {
+			err = spend(stream.Context(), takes/time.Duration(len(data))*time.Duration(len(r.Blob)))
 		}
 		if err != nil {
 			return err

@@ -8,4 +8,6 @@ type Disk struct {
 	StaysReadOnly bool
 	// HashTakes is how long the host's etcd needs for HashKV, as with a large database.
 	HashTakes time.Duration
+	// StallsAt is the count of bytes at which all work on a database with weight stops for good; 0: never.
+	StallsAt int64
 }

@@ -111,7 +111,7 @@ func (h *Host) serving() *member {
 // running is the member that runs on the host; nil when none does.
 func (h *Host) running() *member {
 	m := h.listed()
-	if m == nil || !h.etcdProcess() || h.hit("etcd") || time.Now().Before(h.etcdBack) || h.data() != strconv.FormatUint(m.id, 10) || h.etcdHas != h.data() {
+	if m == nil || !h.etcdProcess() || h.hit("etcd") || time.Now().Before(h.etcdBack) || h.etcdBusy() || h.data() != strconv.FormatUint(m.id, 10) || h.etcdHas != h.data() {
 		return nil
 	}
 	return m
@@ -322,6 +322,9 @@ func (s *etcdServer) MemberAdd(ctx context.Context, q *pb.MemberAddRequest) (r *
 		e.revision++
 		m := &member{id: e.next<<56 | 0x1122334455, peerURL: q.PeerURLs[0], learner: q.IsLearner}
 		e.members = append(e.members, m)
+		if e.space.pace != (Pace{}) {
+			e.space.set(m.id, e.space.of(head.MemberId))
+		}
 		r = &pb.MemberAddResponse{Header: head, Member: &pb.Member{ID: m.id, PeerURLs: q.PeerURLs, IsLearner: true}, Members: s.list()}
 		return nil
 	})

@@ -14,6 +14,7 @@ func (h *Host) startEtcd() {
 		return
 	}
 	if h.etcdHas == "" { // a running etcd keeps the data that it has open
+		defer h.openDatabase()
 		h.etcdHas, h.etcdTrusts = h.data(), h.Files[pkiDir+"/etcd/ca.crt"]
 	}
 	if h.EtcdDown {
@@ -50,6 +51,7 @@ func (h *Host) startEtcd() {
 		return // etcd exits: the members reject its certificate
 	case listed != nil && existing:
 		listed.name = h.name
+		h.work.lacksSnapshot = h.w.etcd.space.pace != Pace{}
 	case listed != nil:
 		h.w.t.Errorf("sim: %s: etcd starts without data as a member that had some", h.name)
 		return

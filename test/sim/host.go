@@ -166,6 +166,8 @@ type Host struct {
 	isolated      time.Time // when its etcd was partitioned
 	isolatedUntil time.Time
 
+	work work // on a database with weight
+
 	damaged bool                // by Damage
 	missed  []string            // the writes of Write that its data lacks
 	stopped *contents           // what its data holds instead; nil if it lacks none

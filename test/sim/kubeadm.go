@@ -74,8 +74,12 @@ func (h *Host) startPods() {
 	if h.apiEnded || h.podsRead == "" { // running pods keep the files that they read
 		h.podsRead = h.sums("/etc/kubernetes")
 	}
+	restarts := h.apiEnded || h.etcdHas == ""
 	h.orphans, h.apiEnded = false, false
 	h.startEtcd()
+	if restarts {
+		h.fillCaches()
+	}
 	h.register()
 }
 

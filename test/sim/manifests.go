@@ -1,6 +1,7 @@
 package sim
 
 import (
+	"cmp"
 	"slices"
 	"strings"
 
@@ -37,7 +38,7 @@ func (h *Host) EtcdManifest(config string) error {
 	if local := of.Etcd.Local; local != nil && local.ImageTag != "" {
 		tag = local.ImageTag
 	}
-	return h.manifest("etcd", append(command, "--initial-advertise-peer-urls="+h.peerURL, "--initial-cluster="+members), tag)
+	return h.manifest(config, "etcd", append(command, "--initial-advertise-peer-urls="+h.peerURL, "--initial-cluster="+members), tag)
 }
 
 // etcdArg is an argument for etcd in kubeadm's configuration; "" for none.
@@ -78,7 +79,7 @@ func (h *Host) writeManifests(config string, components ...string) error {
 		for _, arg := range extra.ExtraArgs {
 			command = append(command, "--"+arg.Name+"="+arg.Value)
 		}
-		if err := h.manifest(component, command, h.versionIn(config), extra.ExtraVolumes...); err != nil {
+		if err := h.manifest(config, component, command, h.versionIn(config), extra.ExtraVolumes...); err != nil {
 			return err
 		}
 	}
@@ -101,7 +102,7 @@ func (h *Host) programVersion(name string) string {
 	return strings.TrimPrefix(string(h.Files["/usr/local/bin/"+name].Content), "the program "+name+" ")
 }
 
-func (h *Host) manifest(component string, command []string, version string, volumes ...v1beta4.HostPathMount) error {
+func (h *Host) manifest(config, component string, command []string, version string, volumes ...v1beta4.HostPathMount) error {
 	pod := corev1.Pod{TypeMeta: metav1.TypeMeta{APIVersion: "v1", Kind: "Pod"}, ObjectMeta: metav1.ObjectMeta{Name: component}}
 	pod.Spec.Containers = []corev1.Container{{Name: component, Image: "registry.k8s.io/" + component + ":" + version, Command: command}}
 	for _, v := range volumes {
@@ -110,11 +111,41 @@ func (h *Host) manifest(component string, command []string, version string, volu
 			pod.Spec.Containers[0].VolumeMounts = append(pod.Spec.Containers[0].VolumeMounts, corev1.VolumeMount{Name: v.Name, MountPath: v.MountPath})
 		}
 	}
+	if component == "etcd" || component == "kube-apiserver" {
+		if err := h.addProbes(&pod.Spec.Containers[0], config); err != nil {
+			return err
+		}
+	}
 	data, err := yaml.Marshal(pod)
 	if err != nil {
 		return err
 	}
 	h.Put("/etc/kubernetes/manifests/"+component+".yaml", 0o600, string(data))
+	return nil
+}
+
+// addProbes gives a container the limits of kubeadm's probes, and those of the first patch that the documents name.
+func (h *Host) addProbes(c *corev1.Container, config string) error {
+	c.StartupProbe, c.LivenessProbe = &corev1.Probe{FailureThreshold: 24}, &corev1.Probe{FailureThreshold: 8}
+	_, directory, patched := strings.Cut(h.document(config, "InitConfiguration"), "patches:\n  directory: ")
+	if !patched {
+		return nil
+	}
+	directory, _, _ = strings.Cut(directory, "\n")
+	if len(h.under(directory)) == 0 {
+		return h.failure([]string{"kubeadm"}, 1, "could not list patch files for path "+directory)
+	}
+	first, _, _ := strings.Cut(string(h.Files[directory+"/"+c.Name+"+strategic.yaml"].Content), "---\n")
+	var patch corev1.Pod
+	if err := yaml.Unmarshal([]byte(first), &patch); err != nil {
+		return err
+	}
+	for _, own := range patch.Spec.Containers {
+		if own.StartupProbe != nil && own.LivenessProbe != nil {
+			c.StartupProbe.FailureThreshold = cmp.Or(own.StartupProbe.FailureThreshold, c.StartupProbe.FailureThreshold)
+			c.LivenessProbe.FailureThreshold = cmp.Or(own.LivenessProbe.FailureThreshold, c.LivenessProbe.FailureThreshold)
+		}
+	}
 	return nil
 }
 

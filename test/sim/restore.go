@@ -238,6 +238,7 @@ func (h *Host) Place(config, kept string, names []string) []func() error {
 			}
 			if name == "apiserver" {
 				h.apiEnded, h.apiRuns = false, imageTag(h.Files[at].Content)
+				h.fillCaches()
 			} else if h.w.API.Peek("leases", "kube-system", "kube-"+name) == nil { // the lease had no holder
 				h.lead("kube-" + name)
 			}

@@ -28,7 +28,8 @@ type space struct {
 	quota int64               // 0: plainQuota
 	full  []uint64            // members with a NOSPACE alarm
 	kept  int64               // what a compaction cannot free; 0: plainInUse
-	other uint64              // a member with a CORRUPT alarm
+	pace  Pace
+	other uint64 // a member with a CORRUPT alarm
 }
 
 func (s space) clone() space {
@@ -95,7 +96,7 @@ func (w *World) Bloat(size, inUse, kept, quota int64, alarmed ...string) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.etcd.revision++ // something was written
-	w.etcd.space = space{dbs: map[uint64]database{}, quota: quota, kept: kept}
+	w.etcd.space = space{dbs: map[uint64]database{}, quota: quota, kept: kept, pace: w.etcd.space.pace}
 	for _, m := range w.etcd.members {
 		w.etcd.space.dbs[m.id] = database{size, inUse}
 		if slices.Contains(alarmed, m.name) {
@@ -163,6 +164,9 @@ func (s *etcdServer) Defragment(ctx context.Context, _ *pb.DefragmentRequest) (r
 		r = &pb.DefragmentResponse{Header: head}
 		return nil
 	})
+	if err == nil {
+		err = s.h.rewrite(ctx)
+	}
 	return r, err
 }
 

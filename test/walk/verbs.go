@@ -165,7 +165,7 @@ func (t *terminal) stdout(p []byte) (int, error) {
 	if json.Unmarshal(p, &e) != nil || e.Kind == "" { // an event comes in one piece
 		return t.stderr(p)
 	}
-	event := phase.Event{Kind: phase.EventKind(e.Kind), Phase: e.Phase, Host: e.Host}
+	event := phase.Event{Kind: phase.EventKind(e.Kind), Phase: e.Phase, Host: e.Host, Message: e.Message}
 	t.event(event)
 	if event.Kind == phase.Notice {
 		_, _ = t.stderr([]byte(e.Message + "\n")) // a buffer does not fail

@@ -74,10 +74,11 @@ func Compare(wanted, is corev1.Pod) (e Edit, err error) {
 	return e, err
 }
 
-// normalized drops what depends on when and by whom a manifest was written: order, defaults, tag and trust stores.
+// normalized drops what depends on when and by whom a manifest was written: order, defaults, our probes, tag and trust stores.
 func normalized(pod corev1.Pod) corev1.Pod {
 	pod = *pod.DeepCopy()
 	c := &pod.Spec.Containers[0]
+	kubeadm.ResetProbes(c)
 	if i := strings.LastIndex(c.Image, ":"); i > strings.LastIndex(c.Image, "/") {
 		c.Image = c.Image[:i]
 	}

@@ -59,7 +59,15 @@ func (r *rehearsal) drains(ctx context.Context) (found findings, err error) {
 	if r.ForGood {
 		trials = append(trials, trialsOf(serving, r.findLocalVolumes)...)
 	}
-	more, err := parallel.Try(requestsAtOnce, trials, func(try func(context.Context) (findings, error)) (findings, error) { return try(ctx) })
+	r.counted.answered.Store(0)
+	r.counted.all.Store(int64(len(trials)))
+	more, err := parallel.Try(requestsAtOnce, trials, func(try func(context.Context) (findings, error)) (findings, error) {
+		found, err := try(ctx)
+		if err == nil {
+			r.counted.answered.Add(1)
+		}
+		return found, err
+	})
 	return append(found, slices.Concat(more...)...), err
 }
 

@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"k8s.io/apimachinery/pkg/types"
@@ -45,7 +46,7 @@ type Work struct {
 func (w Work) needsAPI() bool { return len(w.Ready)+len(w.Drains)+len(w.Daemons) > 0 || w.ConfigMaps }
 
 const (
-	// answerWithin bounds one round of questions. A webhook that hangs takes 10 s.
+	// answerWithin is how long a round of questions may go without an answer. A webhook that hangs takes 10 s.
 	answerWithin = time.Minute
 	// warnWithin bounds a round that can only warn, so that a dead API does not delay a repair.
 	warnWithin = 10 * time.Second
@@ -59,11 +60,12 @@ const (
 // Phase returns the phase "rehearse". It must precede every change, or a plan skips it.
 func Phase(s *session.Session, w Work) phase.Phase {
 	var first time.Time
+	var tried trialCount
 	check := phase.Check{Name: "the rehearsal", Every: askEvery, Run: func(ctx context.Context) error {
 		if first.IsZero() {
 			first = time.Now()
 		}
-		found := ask(ctx, s, w)
+		found := ask(ctx, s, w, &tried)
 		err := found.refusal()
 		if err != nil && found.mayPass() && time.Since(first) < passWithin {
 			return err
@@ -73,7 +75,18 @@ func Phase(s *session.Session, w Work) phase.Phase {
 		}
 		return phase.Final(err)
 	}}
-	return phase.Phase{Name: "rehearse", Gate: []phase.Check{check}, GateTimeout: passWithin + answerWithin}
+	return phase.Phase{Name: "rehearse", Gate: []phase.Check{phase.Tracked(check, tried.measure)}, GateTimeout: passWithin + answerWithin}
+}
+
+// trialCount counts the dry runs of a round, whose number grows with the workloads.
+type trialCount struct{ answered, all atomic.Int64 }
+
+func (t *trialCount) measure(context.Context) (phase.Measure, error) {
+	answered, all := t.answered.Load(), t.all.Load()
+	if answered == all {
+		return phase.Measure{}, nil
+	}
+	return phase.Measure{What: "the API server answers dry runs", Done: answered, Total: all, Items: true}, nil
 }
 
 // finding is a warning or a refusal.
@@ -120,6 +133,7 @@ type rehearsal struct {
 	Work
 	session *session.Session
 	client  *kube.Client
+	counted *trialCount
 	// The answers that several questions need. Each is read once.
 	cluster func() (clusterNodes, error)
 	stopped func() map[string]bool
@@ -132,12 +146,12 @@ type question struct {
 	ask    func(context.Context) (findings, error)
 }
 
-func ask(ctx context.Context, s *session.Session, w Work) findings {
+func ask(ctx context.Context, s *session.Session, w Work, tried *trialCount) findings {
 	limit := warnWithin
 	if w.needsAPI() || len(w.Checks) > 0 {
 		limit = answerWithin
 	}
-	ctx, cancel := timing.WithTimeout(ctx, limit, timing.SurveyTrips)
+	ctx, cancel := phase.WithStallTimeout(ctx, limit, timing.SurveyTrips)
 	defer cancel()
 	var questions []question
 	for _, c := range w.Checks {
@@ -152,7 +166,7 @@ func ask(ctx context.Context, s *session.Session, w Work) findings {
 		}
 		return append(askAll(ctx, questions), unanswered(question{about: "the cluster", needed: w.needsAPI()}, err))
 	}
-	r := &rehearsal{Work: w, session: s, client: client}
+	r := &rehearsal{Work: w, session: s, client: client, counted: tried}
 	r.cluster = sync.OnceValues(func() (clusterNodes, error) { return fetch.Nodes(ctx, s) })
 	r.stopped = sync.OnceValue(func() map[string]bool { return r.stoppedKubelets(ctx) })
 	return askAll(ctx, append(questions,

@@ -14,6 +14,8 @@ nodeRegistration:
   - name: node-ip
     value: 198.51.100.21
   name: cp-1
+patches:
+  directory: /var/lib/ha-install/kubeadm/pod-patches
 skipPhases:
 - show-join-command
 timeouts:

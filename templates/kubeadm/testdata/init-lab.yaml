@@ -18,6 +18,8 @@ nodeRegistration:
     value: 198.51.100.21
   name: cp-1
   taints: []
+patches:
+  directory: /var/lib/ha-install/kubeadm/pod-patches
 skipPhases:
 - show-join-command
 timeouts:

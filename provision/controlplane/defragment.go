@@ -1,0 +1,59 @@
+package controlplane
+
+import (
+	"context"
+	"errors"
+	"fmt"
+
+	"github.com/ha-install/ha-install/inventory"
+	"github.com/ha-install/ha-install/provision/failure"
+	"github.com/ha-install/ha-install/provision/gate"
+	"github.com/ha-install/ha-install/provision/internal/diskspace"
+	"github.com/ha-install/ha-install/provision/kubehost"
+	"github.com/ha-install/ha-install/provision/phase"
+	"github.com/ha-install/ha-install/provision/quorum"
+	"github.com/ha-install/ha-install/provision/session"
+	"github.com/ha-install/ha-install/provision/state"
+	"github.com/ha-install/ha-install/provision/units"
+	"github.com/ha-install/ha-install/templates/timing"
+)
+
+// DefragmentMember defragments a master's member, for as long as that makes progress. The member
+// answers nobody meanwhile, so the caller must have taken the master out of service.
+func DefragmentMember(ctx context.Context, s *session.Session, ih inventory.Host) error {
+	member, err := s.Etcd.MemberStatus(ctx, ih.Name)
+	if err != nil {
+		return err
+	}
+	if err := RequireSpaceToDefragment(ctx, s, ih, member); err != nil {
+		return asFailure(err)
+	}
+	return phase.Follow(ctx, timing.RestartTimeout, phase.Check{Name: "the defragmentation of " + ih.Name, Run: func(ctx context.Context) error {
+		return phase.Final(s.Etcd.Defragment(ctx, ih.Name))
+	}}, gate.Loading(s, ih))
+}
+
+// RequireSpaceToDefragment fails unless a master's disk can hold its member's new file beside the old one.
+func RequireSpaceToDefragment(ctx context.Context, s *session.Session, ih inventory.Host, member quorum.Status) error {
+	return requireSpace(ctx, s, ih, diskspace.ForDefragment(member.DBInUse), "etcd writes the data that is in use into a new file, before it deletes the old one")
+}
+
+// asFailure is for a refusal in the middle of a run. The exit code of a refusal would promise that nothing has changed.
+func asFailure(err error) error {
+	if refusal, is := errors.AsType[*failure.ConflictError](err); is {
+		return errors.New(refusal.Error())
+	}
+	return err
+}
+
+func requireSpace(ctx context.Context, s *session.Session, ih inventory.Host, needed int64, why string) error {
+	facts, err := state.ProbeRestoreFacts(ctx, ih, s.On(ih.Name))
+	if err != nil || facts.EtcdFree >= needed {
+		return err
+	}
+	return &failure.ConflictError{
+		What: fmt.Sprintf("%s has %s free for %s, and needs %s", ih.Name, units.Bytes(facts.EtcdFree), kubehost.EtcdDir, units.Bytes(needed)),
+		Why:  why,
+		Run:  "free some space on " + ih.Name + "; then the same command again",
+	}
+}

@@ -1,0 +1,103 @@
+package etcd
+
+import (
+	"context"
+	"fmt"
+	"sync"
+	"time"
+
+	"github.com/ha-install/ha-install/provision/phase"
+	"github.com/ha-install/ha-install/provision/quorum"
+	"github.com/ha-install/ha-install/provision/units"
+)
+
+// SmallDatabase is the size up to which etcd fetches, loads or hashes a database in about a second.
+const SmallDatabase = 64 << 20
+
+const (
+	// hashPatience is how long a hash of a small database may take, and how long any member may be silent during one.
+	hashPatience = 60 * time.Second
+	// slowestRead is the pace of a disk that has to seek for every page, in bytes per second.
+	slowestRead = 1 << 20
+	hashPoll    = 5 * time.Second
+)
+
+func anyLarge(views []quorum.View) bool {
+	for _, v := range views {
+		if v.Last != nil && v.Last.DBSize > SmallDatabase {
+			return true
+		}
+	}
+	return false
+}
+
+// hashAll takes HashKV at one revision that every member has: the lowest of
+// those that they had after a read through quorum. If extends is set, the time that a large
+// database needs counts as progress.
+func hashAll(ctx context.Context, views []quorum.View, conns []*conn, extends bool) {
+	var rev int64
+	for _, v := range views {
+		if v.Last != nil && !v.Last.Learner && (rev == 0 || v.Last.Revision < rev) {
+			rev = v.Last.Revision
+		}
+	}
+	if rev == 0 {
+		return
+	}
+	var wg sync.WaitGroup
+	for i := range views {
+		v, c := &views[i], conns[i]
+		if c == nil || v.Last == nil || v.Last.Learner {
+			continue
+		}
+		wg.Go(func() {
+			var err error
+			v.Hash, err = c.hash(ctx, rev, v.Last.DBSize, extends)
+			v.HashErr = text(err)
+		})
+	}
+	wg.Wait()
+}
+
+// hash has no measure of its progress, because etcd tells none. So its limit grows with the size, and
+// it ends sooner if the member falls silent.
+func (c *conn) hash(ctx context.Context, rev, size int64, extends bool) (*quorum.Hash, error) {
+	limit := hashPatience + time.Duration(size/slowestRead)*time.Second
+	ctx, cancel := context.WithTimeoutCause(ctx, limit, fmt.Errorf("it has not hashed %s in %s; the disk may be hanging", units.Bytes(size), limit))
+	defer cancel()
+	ctx, end := context.WithCancelCause(ctx)
+	var watching sync.WaitGroup
+	defer watching.Wait()
+	defer end(nil)
+	if size > SmallDatabase {
+		watching.Go(func() { end(c.watchHash(ctx, size, extends)) })
+	}
+	r, err := c.maint.HashKV(ctx, "", rev)
+	if err == nil {
+		return &quorum.Hash{Revision: rev, CompactRevision: r.CompactRevision, Sum: r.Hash}, nil
+	}
+	if cause := context.Cause(ctx); cause != nil {
+		return nil, cause
+	}
+	return nil, err
+}
+
+// watchHash asks for the member list, because a status or a read may wait for the hash.
+func (c *conn) watchHash(ctx context.Context, size int64, extends bool) error {
+	answered := time.Now()
+	for pause(ctx, hashPoll) == nil {
+		_, err := c.list(ctx, true)
+		if err != nil && time.Since(answered) >= hashPatience {
+			return fmt.Errorf("it has been silent for %s of its hash: %s", hashPatience, reason(err))
+		}
+		if err != nil {
+			continue
+		}
+		answered = time.Now()
+		phase.Await(ctx, "the members to hash their data: about "+units.Bytes(size)+" each")
+		if extends {
+			phase.Progressed(ctx)
+		}
+	}
+	return nil
+}
