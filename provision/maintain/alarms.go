@@ -2,7 +2,6 @@ package maintain
 
 import (
 	"context"
-	"errors"
 	"fmt"
 
 	"github.com/ha-install/ha-install/inventory"
@@ -11,6 +10,7 @@ import (
 	"github.com/ha-install/ha-install/provision/etcd"
 	"github.com/ha-install/ha-install/provision/etcddata"
 	"github.com/ha-install/ha-install/provision/gate"
+	"github.com/ha-install/ha-install/provision/host"
 	"github.com/ha-install/ha-install/provision/node"
 	"github.com/ha-install/ha-install/provision/phase"
 	"github.com/ha-install/ha-install/provision/quorum"
@@ -22,23 +22,53 @@ import (
 // DisarmAlarms clears NOSPACE alarms and their cause. It compacts old revisions, then
 // defragments each member to release the space. If that freed enough, it disarms the
 // alarms and verifies a write. In any other order the next write would raise them again.
+//
+// It needs only a quorum, because every way to bring a member back needs an etcd that takes writes.
 func DisarmAlarms() session.Workflow {
-	w := onMembers("etcd alarms disarm", func(ctx context.Context, k *node.Kit) ([]phase.Stage, error) {
-		v := etcddata.Verdict(ctx, k.Session)
-		if err := requireNoAlarms("disarm", v, quorum.KindCorrupt); err != nil {
-			return nil, err
-		}
-		// compact comes first, because its prerequisite names the way out if a master is missing.
-		stages := []phase.Stage{phase.One(compact(k.Session)), phase.One(balancer.ReadmitAll(k.Session))}
-		for _, ih := range etcddata.LeaderLast(k.Session, v) {
-			stages = append(stages, phase.Chain(freeSpace(k, ih)...))
-		}
-		return append(stages, phase.One(disarm(k.Session)), phase.One(verifyVoters(k.Session))), nil
+	return withoutAbsent(func(absent absences) session.Workflow {
+		w := onMembers("etcd alarms disarm", func(ctx context.Context, k *node.Kit) ([]phase.Stage, error) {
+			return disarming{Kit: k, absent: absent}.stages(ctx)
+		})
+		// A restored cluster may fill up before its restore finishes. The gates require that
+		// all members vote in one cluster.
+		w.DuringRestore = true
+		return inTurns(w)
 	})
-	// A restored cluster may fill up before its restore finishes. The gates require that
-	// all members vote in one cluster.
-	w.DuringRestore = true
-	return onlyMembers(inTurns(w))
+}
+
+// disarming is one run. Its kit has only the masters whose members vote.
+type disarming struct {
+	*node.Kit
+	absent absences
+	// spares is set if the other masters can serve the clients of one that is blocked.
+	spares bool
+}
+
+func (d disarming) stages(ctx context.Context) ([]phase.Stage, error) {
+	v := etcddata.Verdict(ctx, d.Session)
+	if err := requireNoAlarms("disarm", v, quorum.KindCorrupt); err != nil {
+		return nil, err
+	}
+	works := !d.absent.members && d.allServe(ctx)
+	d.spares = works && len(d.Cluster.ControlPlanes()) >= controlplane.MinMastersToHarden
+	stages := []phase.Stage{phase.One(d.compact())}
+	if works {
+		stages = append(stages, phase.One(balancer.ReadmitAll(d.Session)))
+	}
+	for _, ih := range etcddata.LeaderLast(d.Session, v) {
+		stages = append(stages, phase.Chain(d.freeSpace(ih)...))
+	}
+	return append(stages, phase.One(d.disarm()), phase.One(d.verify())), nil
+}
+
+// allServe reports whether each master's API server and HAProxy work. apply could repair neither under the alarm.
+func (d disarming) allServe(ctx context.Context) bool {
+	return d.Each(ctx, d.Cluster.ControlPlanes(), func(ctx context.Context, ih inventory.Host, _ host.Host) error {
+		if err := gate.APIReady(d.Session, ih).Run(ctx); err != nil || !d.Cluster.RunsHAProxy(ih) {
+			return err
+		}
+		return gate.UnitActive(d.Session, ih, "haproxy").Run(ctx)
+	}) == nil
 }
 
 func noAlarm(ctx context.Context, s *session.Session) (bool, error) {
@@ -47,31 +77,42 @@ func noAlarm(ctx context.Context, s *session.Session) (bool, error) {
 }
 
 // quorumDespiteAlarms is the quorum gate for use while etcd rejects writes.
-func quorumDespiteAlarms(s *session.Session, title string) phase.Check {
-	return gate.QuorumWith(s, quorum.Want{What: title, AllHealthy: true, NoSpace: true})
-}
-
-// allMembersRun is the first gate. The usual ways to bring a member back need an etcd that takes writes.
-func allMembersRun(s *session.Session) phase.Check {
-	check := quorumDespiteAlarms(s, "before revisions are compacted")
-	run := check.Run
-	check.Run = func(ctx context.Context) error {
-		err := run(ctx)
-		if refused, is := errors.AsType[*quorum.Error](err); is && refused.Verdict.State == quorum.Degraded {
-			refused.Run = "start each member that is down, then the same command again; " +
-				"if one cannot start: ha-install recover --way survivor INVENTORY, which rebuilds the cluster from the others and frees space"
-		}
-		return err
+func (d disarming) quorumDespiteAlarms(title string) phase.Check {
+	if d.absent.members {
+		return d.othersVote(title, etcd.Options{NoSpace: true})
 	}
-	return check
+	return gate.QuorumWith(d.Session, quorum.Want{What: title, AllHealthy: true, NoSpace: true})
 }
 
-func compact(s *session.Session) phase.Phase {
+// othersVote passes whatever the absent members are: dead, at another address, or learners.
+func (d disarming) othersVote(title string, o etcd.Options) phase.Check {
+	return phase.Check{Name: "quorum", Run: func(ctx context.Context) error {
+		v := d.Etcd.Probe(ctx, o)
+		for _, ih := range d.Remaining(d.Cluster.ControlPlanes()) {
+			if !votes(v, ih) {
+				return &quorum.Error{What: title, Verdict: v, Reason: ih.Name + " is not a healthy voter", Run: "the same command again"}
+			}
+		}
+		gate.ReportVerdict(ctx, v, title, nil)
+		return nil
+	}}
+}
+
+func (d disarming) verify() phase.Phase {
+	p := verifyVoters(d.Session)
+	if d.absent.members {
+		p.Gate = []phase.Check{d.othersVote("verify", etcd.Options{Hash: true})}
+	}
+	return p
+}
+
+func (d disarming) compact() phase.Phase {
+	s := d.Session
 	return phase.Phase{
 		Name: "compact", Done: func(ctx context.Context) (bool, error) { return noAlarm(ctx, s) },
-		Needs:       []phase.Check{allMembersRun(s)},
+		Needs:       []phase.Check{d.quorumDespiteAlarms("before revisions are compacted")},
 		Do:          func(ctx context.Context) error { return etcddata.CompactAll(ctx, s) },
-		Gate:        []phase.Check{quorumDespiteAlarms(s, "revisions are compacted")},
+		Gate:        []phase.Check{d.quorumDespiteAlarms("revisions are compacted")},
 		GateTimeout: timing.RestartTimeout,
 		Explain: phase.Explains(phase.Change{
 			Kind: phase.ChangeRun,
@@ -81,24 +122,27 @@ func compact(s *session.Session) phase.Phase {
 	}
 }
 
-// freeSpace blocks a member also where fewer than three cannot spare one. Their quorum commits no write
+// freeSpace blocks a member also where the others cannot spare one. Their quorum commits no write
 // under the alarm, and nothing else would ever end it.
-func freeSpace(k *node.Kit, ih inventory.Host) []phase.Phase {
-	t := defragmentUnderAlarm(k.Session, ih)
-	if len(k.Cluster.ControlPlanes()) >= controlplane.MinMastersToHarden {
-		return t.Phases(k)
+func (d disarming) freeSpace(ih inventory.Host) []phase.Phase {
+	t := defragmentUnderAlarm(d.Session, ih)
+	if d.spares {
+		for _, name := range d.absent.masters { // the balancers may have their backends, but etcd has no members to miss
+			t.Lost = append(t.Lost, inventory.Host{Name: name})
+		}
+		return t.Phases(d.Kit)
 	}
 	return []phase.Phase{{
 		Name: t.Name, Host: ih.Name, Done: t.Done, After: t.After, Explain: t.Explain, Foresee: t.Foresee,
 		Do: func(ctx context.Context) error {
-			if len(k.Cluster.ControlPlanes()) > 1 {
-				if err := controlplane.MoveLeadershipFrom(ctx, k.Session, ih); err != nil {
+			if len(d.Cluster.ControlPlanes()) > 1 && !d.absent.members {
+				if err := controlplane.MoveLeadershipFrom(ctx, d.Session, ih); err != nil {
 					return err
 				}
 			}
 			return t.Change(ctx, false)
 		},
-		Gate: []phase.Check{quorumDespiteAlarms(k.Session, t.Name+" "+ih.Name)}, GateTimeout: timing.RestartTimeout,
+		Gate: []phase.Check{d.quorumDespiteAlarms(t.Name + " " + ih.Name)}, GateTimeout: timing.RestartTimeout,
 	}}
 }
 
@@ -127,11 +171,17 @@ func defragmentUnderAlarm(s *session.Session, ih inventory.Host) controlplane.Tu
 	}
 }
 
-func disarm(s *session.Session) phase.Phase {
+func (d disarming) disarm() phase.Phase {
+	s := d.Session
 	return phase.Phase{
 		Name: "disarm", Done: func(ctx context.Context) (bool, error) { return noAlarm(ctx, s) },
-		Needs: []phase.Check{quorumDespiteAlarms(s, "before alarms are disarmed"), allBelowQuota(s)},
-		Do:    func(ctx context.Context) error { return etcddata.DisarmAll(ctx, s) },
+		Needs: []phase.Check{d.quorumDespiteAlarms("before alarms are disarmed"), allBelowQuota(s)},
+		Do: func(ctx context.Context) error {
+			if d.absent.members {
+				phase.Tell(ctx, "warning: not all members take part. One that returns with a full database raises the alarm again; then repeat this command")
+			}
+			return etcddata.DisarmAll(ctx, s)
+		},
 		Gate: []phase.Check{{Name: "the alarms to be gone", Run: func(ctx context.Context) error {
 			alarms, err := etcddata.NoSpaceAlarms(ctx, s)
 			if err == nil && len(alarms) > 0 {

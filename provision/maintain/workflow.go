@@ -43,8 +43,8 @@ func onMembers(verb string, decide decision) session.Workflow {
 	}}
 }
 
-// inTurns makes a verb of onMembers one that blocks each member in turn. That takes all members, and so
-// also one that is out of service, as soon as it runs again.
+// inTurns makes a verb of onMembers one that blocks each member in turn. That takes all masters of its session,
+// and so also one that is out of service, as soon as it runs again.
 func inTurns(w session.Workflow) session.Workflow {
 	open := w.Open
 	w.IncludesRunning = true
@@ -65,23 +65,34 @@ func inTurns(w session.Workflow) session.Workflow {
 	return w
 }
 
-// onlyMembers lets a verb work without the masters that etcd does not list, as after a recovery. While etcd is
-// full, none of them could join.
-func onlyMembers(w session.Workflow) session.Workflow {
-	open := w.Open
+// absences say who takes no part in a run.
+type absences struct {
+	masters []string // of the inventory, that have no healthy voter
+	members bool     // etcd lists a member that is not a healthy voter
+}
+
+// votes reports whether a master has a healthy voter in a cluster with quorum.
+func votes(v quorum.Verdict, ih inventory.Host) bool {
+	m, _ := v.Find(0, layout.PeerURL(ih))
+	return v.State.HasQuorum() && m.Role == quorum.Voter && m.Healthy
+}
+
+// withoutAbsent lets a verb work with the masters that vote, as long as they are a quorum.
+func withoutAbsent(verb func(absences) session.Workflow) session.Workflow {
+	w := verb(absences{})
 	w.Open = func(ctx context.Context, s *session.Session) (session.Job, error) {
-		v := s.Etcd.Probe(ctx, etcd.Options{ReadOnly: true, NoSpace: true})
-		takesPart := func(ih inventory.Host) bool {
-			m, _ := v.Find(0, layout.PeerURL(ih))
-			return !isMaster(ih) || m.Role != quorum.NoRole
+		v := s.Etcd.ProbeSettled(ctx, etcd.Options{NoSpace: true})
+		takesPart := func(ih inventory.Host) bool { return !isMaster(ih) || votes(v, ih) }
+		absent := absences{
+			masters: inventory.HostNames(slices.DeleteFunc(s.Cluster.ControlPlanes(), takesPart)),
+			members: v.Healthy < v.Voters || v.Learners > 0,
 		}
-		outside := slices.DeleteFunc(s.Cluster.ControlPlanes(), takesPart)
-		if len(outside) == 0 || !v.State.HasQuorum() {
-			return open(ctx, s)
+		if len(absent.masters) == 0 || !v.State.HasQuorum() {
+			return verb(absences{}).Open(ctx, s)
 		}
 		members := s.Only(takesPart)
-		job, err := open(ctx, members)
-		job.Hosts = members
+		job, err := verb(absent).Open(ctx, members)
+		job.Hosts, job.KeepsMasters = members, func() bool { return true }
 		return job, err
 	}
 	return w

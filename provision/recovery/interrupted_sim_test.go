@@ -144,11 +144,11 @@ func TestRecoverOfAFullCluster(t *testing.T) {
 		w.Slow = true
 		scenario.LoseMasters(w, "cp-3")
 		two := scenario.DialOnlyMasters(w, "cp-1", "cp-2")
-		if _, err := scenario.RecoverAll(t.Context(), w, scenario.WithoutCA(c), dirs[0], two, recovery.Options{Lost: []string{"cp-3"}}, nil, nil); err == nil || !strings.Contains(err.Error(), "ha-install recover --way survivor --lost cp-3") {
+		if _, err := scenario.RecoverAll(t.Context(), w, scenario.WithoutCA(c), dirs[0], two, recovery.Options{Lost: []string{"cp-3"}}, nil, nil); err == nil || !strings.Contains(err.Error(), "ha-install etcd alarms disarm") {
 			t.Errorf("with cp-3 away: %v", err)
 		}
 		if _, err := scenario.RecoverAll(t.Context(), w, scenario.WithoutCA(scenario.WithQuota(c, 32*scenario.MiB)), dirs[0], two, recovery.Options{Way: recovery.WaySurvivor, Lost: []string{"cp-3"}}, nil, nil); err != nil || w.Alarms() != 0 {
-			t.Errorf("the way that was named: %d alarms, error %v", w.Alarms(), err)
+			t.Errorf("--way survivor: %d alarms, error %v", w.Alarms(), err)
 		}
 		if votes := w.Votes(); !slices.Equal(votes, []string{"cp-1 voter", "cp-2 voter"}) {
 			t.Errorf("members %q", votes)

@@ -191,7 +191,7 @@ func (f recoverFacts) choose(chosen Way) (Way, string, error) {
 	case f.quorum && len(returned) > 0:
 		return WayClean, fmt.Sprintf("%s came back with data of the old cluster, which cannot merge with the current one", strings.Join(returned, ", ")), nil
 	case f.full && (chosen == WayNone || f.quorum || len(away)+len(f.withoutMember()) == 0):
-		return "", "", f.noSpace(away)
+		return "", "", noSpace()
 	case f.quorum && !back:
 		return "", "", refuseRebuild()
 	case f.quorum && len(bare) > 0:
@@ -265,19 +265,10 @@ func (f recoverFacts) withoutMember() []string {
 
 // noSpace refuses to recover an etcd that is full but otherwise healthy: no recovery frees
 // space without losing data.
-func (f recoverFacts) noSpace(away []string) error {
-	run := "ha-install etcd alarms disarm INVENTORY"
-	if len(away) > 0 {
-		run += "; it needs all masters: power " + strings.Join(away, ", ") + " on"
-		if !f.quorum {
-			run += ". If they are permanently lost: ha-install recover --way survivor --lost " + strings.Join(away, ",") + " INVENTORY, which rebuilds the cluster from the remaining masters and frees space"
-		}
-	} else if down := f.withoutMember(); len(down) > 0 && !f.quorum {
-		run = "ha-install recover --way survivor INVENTORY, which rebuilds the cluster and frees space; disarming the alarm would need etcd on " + strings.Join(down, ", ")
-	}
+func noSpace() error {
 	return &failure.ConflictError{
 		What: "the cluster has quorum but rejects writes",
-		Why:  "an etcd database is at its quota (NOSPACE alarm)", Run: run,
+		Why:  "an etcd database is at its quota (NOSPACE alarm)", Run: "ha-install etcd alarms disarm INVENTORY",
 	}
 }
 

@@ -60,7 +60,7 @@ func TestChooseWay(t *testing.T) {
 		{says: "etcd is full", f: recoverFacts{full: true, masters: []recoveryMaster{with("a"), with("b"), with("c")}}, refuse: "ha-install etcd alarms disarm"},
 		{says: "etcd is full, and only one member has an alarm", f: recoverFacts{full: true, quorum: true, masters: []recoveryMaster{with("a"), with("b"), with("c")}}, refuse: "ha-install etcd alarms disarm"},
 		{says: "the same, and a way is chosen", f: recoverFacts{full: true, masters: []recoveryMaster{with("a"), with("b"), with("c")}}, chosen: WaySurvivor, refuse: "ha-install etcd alarms disarm"},
-		{says: "etcd is full, and a master is unreachable", f: recoverFacts{full: true, masters: []recoveryMaster{with("a"), with("b"), away("c")}}, refuse: "--way survivor --lost c"},
+		{says: "etcd is full, and a master is unreachable", f: recoverFacts{full: true, masters: []recoveryMaster{with("a"), with("b"), away("c")}}, refuse: "ha-install etcd alarms disarm"},
 		{says: "the same, and the operator says so", f: recoverFacts{full: true, masters: []recoveryMaster{with("a"), with("b"), away("c")}}, chosen: WaySurvivor, want: WaySurvivor},
 		{says: "an interrupted restore is at its quota", f: recoverFacts{interrupted: true, full: true, masters: []recoveryMaster{with("a"), with("b"), with("c")}}, want: WayFinish},
 		{says: "a restore started on a healthy cluster", f: recoverFacts{oldQuorum: true, quorum: true, masters: []recoveryMaster{with("a"), with("b"), with("c")}}, want: WayBringBack},

@@ -222,7 +222,7 @@ func (h *Host) UploadConfig(config string) error {
 	if !h.apiUp() {
 		return h.failure([]string{"kubeadm"}, 1, "the API server does not answer")
 	}
-	if h.w.etcd.space.exceeded() {
+	if h.w.exceeded() {
 		return h.failure([]string{"kubeadm"}, 1, "etcdserver: mvcc: database space exceeded")
 	}
 	h.store("kubeadm-config", "ClusterConfiguration", config, "ClusterConfiguration")

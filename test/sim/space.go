@@ -51,15 +51,14 @@ func (s space) most() int64 {
 	return plainQuota
 }
 
-// exceeded reports whether the next write fails, because an alarm is active or would be raised.
-func (s space) exceeded() bool {
-	for _, d := range s.dbs {
-		if d.size >= s.most() {
-			return true
-		}
-	}
-	return len(s.full) > 0
+// overQuota returns the voters whose next write would raise an alarm. A member that is down raises none.
+func (w *World) overQuota() []*member {
+	voting, _ := w.connectedVoters()
+	return slices.DeleteFunc(voting, func(m *member) bool { return w.etcd.space.of(m.id).size < w.etcd.space.most() })
 }
+
+// exceeded reports whether the next write fails, because an alarm is active or would be raised.
+func (w *World) exceeded() bool { return len(w.etcd.space.full) > 0 || len(w.overQuota()) > 0 }
 
 // restored returns the state that new members inherit from a snapshot: its size and the old
 // members' alarms.
@@ -147,17 +146,9 @@ func (w *World) Leader() string {
 func (s *etcdServer) Defragment(ctx context.Context, _ *pb.DefragmentRequest) (r *pb.DefragmentResponse, err error) {
 	err = s.with(ctx, "defragment", true, false, func(head *pb.ResponseHeader, m *member) error {
 		w := s.h.w
-		if up, voters := w.connectedVoters(); len(up) < voters {
-			w.accuse("%s was defragmented while a voter was away", m.name)
-		}
-		if _, voters := w.connectedVoters(); voters > 1 && w.leader() == m {
-			w.accuse("%s was defragmented while it led", m.name)
-		}
-		local := s.h.active(haproxyUnit) && !s.h.keepalived() // such balancers are never drained
-		_, voters := w.connectedVoters()
-		alone := voters < 3 && len(w.etcd.space.full) > 0 // no other API server can answer meanwhile, and none takes writes
-		if s.h.apiUp() && !w.out(m.name) && !local && !alone && slices.ContainsFunc(w.sorted(), func(h *Host) bool { return h.active(haproxyUnit) }) {
-			w.accuse("%s was defragmented while balancers sent it clients", m.name)
+		// Under an alarm no write can be lost, and no repair could bring the other members back.
+		if up, _ := w.connectedVoters(); len(w.etcd.space.full) == 0 || len(up) == len(w.etcd.members) {
+			s.judgeDefragmentation(m)
 		}
 		d := w.etcd.space.of(m.id)
 		w.etcd.space.set(m.id, database{d.inUse, d.inUse})
@@ -168,6 +159,26 @@ func (s *etcdServer) Defragment(ctx context.Context, _ *pb.DefragmentRequest) (r
 		err = s.h.rewrite(ctx)
 	}
 	return r, err
+}
+
+func (s *etcdServer) judgeDefragmentation(m *member) {
+	w := s.h.w
+	up, voters := w.connectedVoters()
+	if len(up) < voters {
+		w.accuse("%s was defragmented while a voter was away", m.name)
+	}
+	if voters > 1 && w.leader() == m {
+		w.accuse("%s was defragmented while it led", m.name)
+	}
+	local := s.h.active(haproxyUnit) && !s.h.keepalived() // such balancers are never drained
+	sick := slices.ContainsFunc(up, func(m *member) bool {
+		h := w.at(m)
+		return !h.apiUp() || h.Files[haproxyConfig].Content != nil && !h.active(haproxyUnit)
+	})
+	alone := (voters < 3 || sick) && len(w.etcd.space.full) > 0 // no drain could succeed, and no API server takes writes
+	if s.h.apiUp() && !w.out(m.name) && !local && !alone && slices.ContainsFunc(w.sorted(), func(h *Host) bool { return h.active(haproxyUnit) }) {
+		w.accuse("%s was defragmented while balancers sent it clients", m.name)
+	}
 }
 
 func (s *space) set(id uint64, d database) {
@@ -212,10 +223,8 @@ func (s *etcdServer) Alarm(ctx context.Context, q *pb.AlarmRequest) (r *pb.Alarm
 		r = &pb.AlarmResponse{Header: head}
 		full := &s.h.w.etcd.space.full
 		if q.Action == pb.AlarmRequest_DEACTIVATE {
-			for _, m := range s.h.w.etcd.members {
-				if s.h.w.etcd.space.of(m.id).size >= s.h.w.etcd.space.most() {
-					s.h.w.accuse("an alarm was taken back with the database of %s full", m.name)
-				}
+			for _, m := range s.h.w.overQuota() {
+				s.h.w.accuse("an alarm was taken back with the database of %s full", m.name)
 			}
 			if q.Alarm != pb.AlarmType_NOSPACE {
 				s.h.w.accuse("a %s alarm was taken back", q.Alarm)

@@ -41,6 +41,11 @@ func (w *World) Write() (name string) {
 	w.leader() // elections are lazy, and the kubelets report after them
 	w.reconcile()
 	defer w.catchUp()
+	if len(w.etcd.space.full) == 0 {
+		for _, m := range w.overQuota() { // it has missed the defragmentation
+			w.etcd.space.full = append(w.etcd.space.full, m.id)
+		}
+	}
 	if !w.takesWrites() {
 		return ""
 	}

@@ -16,6 +16,31 @@ func TestAFullEtcdThatLacksAMember(t *testing.T) {
 			o.FillEtcd()
 			o.must("etcd alarms disarm INVENTORY")
 		}},
+		{"that is off, and returns with its full database", threeMasters, func(t *testing.T, o *Operator) {
+			o.mustFill()
+			o.PowerOff("cp-2")
+			o.must(disarm)
+			if o.World.Alarms() > 0 {
+				t.Error("an alarm is left")
+			}
+			o.PowerOn("cp-2")
+		}},
+		{"that was reinstalled, of four", fourMasters, func(_ *testing.T, o *Operator) {
+			o.Reinstall("cp-2")
+			o.mustFill()
+			o.must(disarm)
+		}},
+		{"that has yet to join, and is in the balancers", threeMasters, func(_ *testing.T, o *Operator) {
+			o.AddMaster()
+			o.killAfter("apply INVENTORY", "lb-2: balancer")
+			o.mustFill()
+			o.must(disarm)
+		}},
+		{"or only a master's balancer", Layouts[3], func(_ *testing.T, o *Operator) {
+			o.mustFill()
+			o.runOnHost("cp-2", "systemctl stop haproxy")
+			o.must(disarm)
+		}},
 		{"after its removal", threeMasters, func(_ *testing.T, o *Operator) {
 			o.must("remove --force INVENTORY cp-3")
 			o.FillEtcd()

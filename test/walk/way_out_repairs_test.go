@@ -73,7 +73,7 @@ func TestRepairsRunDuringOtherWork(t *testing.T) {
 		{"etcd fills while a master is out of service", threeMasters, func(_ *testing.T, o *Operator) {
 			o.must("maintenance begin INVENTORY cp-3")
 			o.mustFill()
-			o.refuses(disarm, o.Current(), "run: ha-install maintenance end INVENTORY cp-3")
+			o.must(disarm)
 		}},
 		{"and is freed as soon as that master runs", threeMasters, func(_ *testing.T, o *Operator) {
 			o.must("maintenance begin INVENTORY cp-3")

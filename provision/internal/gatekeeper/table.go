@@ -171,10 +171,10 @@ var table = [States]column{
 	MasterOut: {"A master is out of service", []rule{
 		leadsOn("maintenance end"),
 		runs("reset", "migrate addresses", "certs turn", "adopt"),
-		warns("restore objects", "start", "etcd move-leader", OtherVerb, OtherRepair),
+		warns("restore objects", "start", "etcd alarms disarm", "etcd move-leader", OtherVerb, OtherRepair),
 		limited("apply", "replace", "remove", "recover", "reboot", "maintenance begin", "shutdown").
 			because("it runs only if it is about that master, or takes no second one out of quorum"),
-		limited("etcd alarms disarm", "etcd defragment").
+		limited("etcd defragment").
 			because("it runs once that master is started again, because it blocks each member in turn, which would cost quorum"),
 	}, refuses().because("it must reach every master, or would take a second one down")},
 
