@@ -16,6 +16,7 @@ import (
 	"github.com/ha-install/ha-install/provision/balancer"
 	"github.com/ha-install/ha-install/provision/failure"
 	"github.com/ha-install/ha-install/provision/gate"
+	"github.com/ha-install/ha-install/provision/host"
 	"github.com/ha-install/ha-install/provision/internal/gatekeeper"
 	"github.com/ha-install/ha-install/provision/internal/hold"
 	"github.com/ha-install/ha-install/provision/internal/repoint"
@@ -43,6 +44,8 @@ type change struct {
 	stranded []quorum.Member  // of masters that have moved but are left out, so they stay at their old addresses
 	sick     map[string]error // the workers and balancers whose daemons could not run when the run began
 	rebuild  *session.Job     // nil while quorum holds
+	// withoutVote are the masters whose members were down when the run began.
+	withoutVote map[string]host.Host
 }
 
 // Workflow resumes an interrupted run. A later run catches up the hosts that did not answer. It
@@ -69,8 +72,13 @@ func (c *change) stagesApart() []phase.Stage {
 }
 
 // canSpare is false for a sound host that still serves at its old address. If its move harms it, the next would follow.
+// Of the masters, it holds only for one that quorum has been doing without.
 func (c *change) canSpare(ih inventory.Host) bool {
-	return !isMaster(ih) && (c.sick[ih.Name] != nil || !c.hosts[ih.Name].serves() || c.rebuild != nil)
+	h := c.hosts[ih.Name]
+	if isMaster(ih) {
+		return c.rebuild == nil && c.withoutVote[ih.Name] != nil
+	}
+	return c.sick[ih.Name] != nil || !h.serves() || c.rebuild != nil
 }
 
 func (c *change) stages() []phase.Stage {

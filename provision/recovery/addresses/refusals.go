@@ -18,6 +18,7 @@ import (
 	"github.com/ha-install/ha-install/provision/certs"
 	"github.com/ha-install/ha-install/provision/controlplane"
 	"github.com/ha-install/ha-install/provision/endpoint"
+	"github.com/ha-install/ha-install/provision/etcddata"
 	"github.com/ha-install/ha-install/provision/failure"
 	"github.com/ha-install/ha-install/provision/host"
 	"github.com/ha-install/ha-install/provision/internal/applied"
@@ -128,6 +129,18 @@ func (c *change) refuseDuringRestore() error {
 	return &failure.ConflictError{
 		What: "a " + found.Note.Verb + " of the cluster was interrupted", Why: "it counts on the addresses that the masters had then",
 		Run: "with those addresses: " + found.Note.ResumeCommand(),
+	}
+}
+
+// requireWrites refuses while etcd is full. No Node could report its new address.
+func (c *change) requireWrites(ctx context.Context) error {
+	alarms := etcddata.Verdict(ctx, c.view(c.where(movedHost.due)).Session).Alarms
+	if !slices.ContainsFunc(alarms, func(a quorum.Alarm) bool { return a.Kind == quorum.KindNoSpace }) {
+		return nil
+	}
+	return &failure.ConflictError{
+		What: "etcd rejects writes", Why: "a database is at its quota (NOSPACE alarm), so no Node could report its new address",
+		Run: "ha-install etcd alarms disarm INVENTORY, then the same command again",
 	}
 }
 

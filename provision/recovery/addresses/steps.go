@@ -29,6 +29,7 @@ import (
 	"github.com/ha-install/ha-install/provision/podnetwork"
 	"github.com/ha-install/ha-install/provision/session"
 	"github.com/ha-install/ha-install/provision/state"
+	"github.com/ha-install/ha-install/provision/system"
 	"github.com/ha-install/ha-install/templates/timing"
 )
 
@@ -48,7 +49,14 @@ func (c *change) record() phase.Phase {
 func (c *change) forget() phase.Phase {
 	return phase.Phase{
 		Name: "tidy", Explain: phase.Explains(phase.Change{Kind: phase.ChangeClean, Name: gatekeeper.AddressChangeFile}),
-		Do: rejoin.Forget(c.whole, gatekeeper.AddressChangeFile),
+		Do: func(ctx context.Context) error {
+			for _, name := range c.SickHosts() { // a master that does not start has its new files all the same
+				if h := c.withoutVote[name]; h != nil {
+					_ = system.RunAll(ctx, h, []string{"rm", "-f", gatekeeper.AddressChangeFile}) // otherwise status names this verb again
+				}
+			}
+			return rejoin.Forget(c.whole, gatekeeper.AddressChangeFile)(ctx)
+		},
 	}
 }
 
@@ -198,7 +206,8 @@ func usesHostNetwork(p corev1.Pod, nodes []string) bool {
 func nodeHasAddress(k *node.Kit, ih inventory.Host) phase.Phase {
 	has := phase.Check{Name: "Node " + ih.Name + " to have its new address", Run: k.WithAPI(func(ctx context.Context, client *kube.Client) error {
 		n, err := client.CoreV1().Nodes().Get(ctx, ih.Name, metav1.GetOptions{})
-		if err == nil && kubeletflags.NodeAddress(ih) == ih.IP() && !slices.Contains(n.Status.Addresses, corev1.NodeAddress{Type: corev1.NodeInternalIP, Address: ih.IP().String()}) {
+		wanted := corev1.NodeAddress{Type: corev1.NodeInternalIP, Address: ih.IP().String()}
+		if err == nil && kubeletflags.NodeAddress(ih) == ih.IP() && !slices.Contains(n.Status.Addresses, wanted) {
 			return fmt.Errorf("it has %v", n.Status.Addresses)
 		}
 		return err

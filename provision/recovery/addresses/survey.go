@@ -183,7 +183,7 @@ func (c *change) chooseWay(ctx context.Context) error {
 				return c.Admission().OnlyAddresses(limit.Refusal)
 			}
 			c.spare(v)
-			return c.requireTurns(v)
+			return cmp.Or(c.requireWrites(ctx), c.requireTurns(v))
 		}
 	}
 	if !c.Admission().Has(gatekeeper.AddressChange) && !slices.ContainsFunc(c.where(func(h movedHost) bool { return h.stale }), isMaster) {
@@ -209,6 +209,12 @@ func (c *change) spare(v quorum.Verdict) {
 			c.GoOnWithout(name, "it is out of service")
 		case isMaster(h.Host) && !member:
 			c.GoOnWithout(name, "it is not a member of etcd")
+		}
+	}
+	c.withoutVote = map[string]host.Host{}
+	for _, m := range v.Members {
+		if h, err := c.Host(m.Name); err == nil && !m.Healthy {
+			c.withoutVote[m.Name] = h
 		}
 	}
 	c.stranded = slices.DeleteFunc(slices.Clone(v.Members), func(m quorum.Member) bool { return m.MovedTo == "" || c.LeftOut()[m.Name] == nil })
