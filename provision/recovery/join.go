@@ -7,6 +7,7 @@ import (
 
 	"github.com/ha-install/ha-install/inventory"
 	"github.com/ha-install/ha-install/provision/apply"
+	"github.com/ha-install/ha-install/provision/failure"
 	"github.com/ha-install/ha-install/provision/internal/gatekeeper"
 	"github.com/ha-install/ha-install/provision/internal/spare"
 	"github.com/ha-install/ha-install/provision/node"
@@ -37,16 +38,7 @@ func (rc *recovery) joinBareMasters(ctx context.Context, run *phase.Runner) erro
 		if err := rc.requireBalancers(); err != nil {
 			return err
 		}
-		rc.CanSpare(spare.Worker)
-		k, err := node.Open(ctx, rc.Session)
-		if err != nil {
-			return err
-		}
-		join, err := apply.AfterRepair(ctx, k)
-		if err != nil {
-			return err
-		}
-		if err := spare.RunApply(ctx, rc.Session, run, join); err != nil {
+		if err := rc.join(ctx, run); err != nil {
 			return err
 		}
 	}
@@ -64,6 +56,23 @@ func (rc *recovery) joinBareMasters(ctx context.Context, run *phase.Runner) erro
 	}
 	return run.Run(ctx, node.ReportMissing(gone, fmt.Sprintf("The cluster has %d of %d masters. Reinstall the missing hosts, then join them with ha-install apply INVENTORY.\nA host that returns with its old data cannot rejoin: ha-install recover INVENTORY moves that data aside and joins it",
 		len(rc.facts.masters)-len(gone), len(rc.facts.masters))))
+}
+
+// join runs the stages of apply. After a rebuild or a reset, their refusal is a failure: the hosts have changed.
+func (rc *recovery) join(ctx context.Context, run *phase.Runner) error {
+	rc.CanSpare(spare.Worker)
+	k, err := node.Open(ctx, rc.Session)
+	if err != nil {
+		return err
+	}
+	stages, err := apply.AfterRepair(ctx, k)
+	if (rc.way.rebuilds() || rc.way == WayClean) && errors.As(err, new(*failure.ConflictError)) {
+		return errors.New("the cluster has quorum, but no master could join: " + err.Error())
+	}
+	if err != nil {
+		return err
+	}
+	return spare.RunApply(ctx, rc.Session, run, stages)
 }
 
 // offlineMemberAdvice says what to run for masters that are members but do not vote.

@@ -2,6 +2,7 @@ package sim
 
 import (
 	"fmt"
+	"strconv"
 	"strings"
 	"time"
 )
@@ -46,6 +47,9 @@ func (h *Host) LastWords(args []string) ([]byte, error) {
 		say("installed=yes")
 		if h.podRuns(name) {
 			say("run=0.log\nalive=yes\nbegan=%s", now.Add(-time.Hour).Format(time.RFC3339Nano))
+			if name == "etcd" && h.hasFormerData() {
+				say(`| %s stderr F {"level":"warn","msg":"request sent was ignored by remote peer due to cluster ID mismatch"}`, crash.Format(time.RFC3339Nano))
+			}
 		} else if h.waitsForImage(name) {
 			say("kubelet=%s h kubelet[9]: %s", seconds(crash), words)
 		} else if words != "" {
@@ -70,6 +74,12 @@ func (h *Host) wordsOf(component string) string {
 		return `E0101 00:00:00.000000 9 run.go:72] "command failed" err="failed to run Kubelet: it broke"`
 	}
 	return h.complaint(component + ".service")
+}
+
+// hasFormerData reports whether a working cluster lists another member for the host than the one whose data it has.
+func (h *Host) hasFormerData() bool {
+	m := h.listed()
+	return m != nil && !m.learner && h.data() != "" && h.data() != strconv.FormatUint(m.id, 10) && h.w.quorate()
 }
 
 func (h *Host) refusesVersion() bool { return h.DoesNotStart != "" && h.DoesNotStart == h.apiRuns }

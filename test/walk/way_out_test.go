@@ -282,6 +282,43 @@ func TestStatusNamesAWayOut(t *testing.T) {
 			o.Reinstall("w-1")
 			o.Renumber("w-1")
 		}},
+		{"when a master dies during a change of addresses, and etcd fills", fourMasters, func(_ *testing.T, o *Operator) {
+			o.Renumber("cp-2")
+			o.killAfter("migrate addresses INVENTORY", "cp-2: update-member")
+			o.PowerOff("cp-3")
+			o.FillEtcd()
+		}},
+		{"when a master that a recovery has given up returns at a new address", fourMasters, func(_ *testing.T, o *Operator) {
+			o.PowerOff("cp-1")
+			o.PowerOff("cp-2")
+			o.must("recover --lost cp-1,cp-2 INVENTORY")
+			o.Renumber("cp-1")
+			o.PowerOn("cp-1")
+		}},
+		{"when a worker is dead, and a master has data from before a restore", fourMasters, func(_ *testing.T, o *Operator) {
+			before := o.World.CopyDisks()
+			o.must("restore INVENTORY --from " + o.Backup())
+			o.PowerOff("w-1")
+			o.RevertDisk("cp-4", before)
+		}},
+		{"when a master returns to its disk from before a change of addresses", threeMasters, func(_ *testing.T, o *Operator) {
+			before := o.World.CopyDisks()
+			o.relocate()
+			o.must("migrate addresses INVENTORY")
+			o.RevertDisk("cp-3", before)
+		}},
+		{"when too few masters are sound for a start", fourMasters, func(_ *testing.T, o *Operator) {
+			o.BreakKubelet("cp-2")
+			o.Make(Move{What: "shutdown"})
+			o.PowerOff("cp-1")
+		}},
+		{"when the masters have lost the record of a balancer's maintenance", threeMasters, func(_ *testing.T, o *Operator) {
+			before := o.World.CopyDisks()
+			o.must("maintenance begin INVENTORY lb-2")
+			o.RevertDisk("cp-3", before)
+			o.Reinstall("cp-1")
+			o.Reinstall("cp-2")
+		}},
 		{"and no master leaves while another has lost its files", fourMasters, func(_ *testing.T, o *Operator) {
 			o.Reinstall("cp-2")
 			o.refuses("remove INVENTORY cp-4", o.Current(), "run: ha-install replace INVENTORY cp-2")

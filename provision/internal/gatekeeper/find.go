@@ -43,6 +43,8 @@ type Found struct {
 	LastShutdown ShutdownRecord
 	// StrayHolds are the hosts whose daemons are held although no record says so.
 	StrayHolds []string
+	// Moved are the masters whose files have another address than the inventory, in the state OtherAddresses.
+	Moved []string
 }
 
 // Has reports whether the cluster is in a state.

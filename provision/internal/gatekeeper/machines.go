@@ -127,6 +127,7 @@ func (f *finder) addresses() {
 	var moved []string
 	for _, m := range f.masters {
 		if is, err := netip.ParseAddr(m.is.flag(layout.APIServerManifest, "advertise-address")); err == nil && is != m.IP() && !is.IsUnspecified() {
+			f.Moved = append(f.Moved, m.Name)
 			moved = append(moved, fmt.Sprintf("%s is set up for %s, and the inventory says %s", m.Name, is, m.IP()))
 		}
 	}

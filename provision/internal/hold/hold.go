@@ -156,7 +156,7 @@ func Release(s *session.Session, ih inventory.Host, daemon string) phase.Phase {
 func Lift(s *session.Session, ih inventory.Host) phase.Phase {
 	return phase.Phase{
 		Name: "release", Host: ih.Name, Explain: phase.Explains(phase.Change{Kind: phase.ChangeClean, Name: gatekeeper.HoldFile("*")}),
-		Do: steps.Run(s.On(ih.Name), "rm", "-f", gatekeeper.HoldFile(Keepalived), gatekeeper.HoldFile(Kubelet)),
+		Do: steps.Run(s.On(ih.Name), "rm", "-f", gatekeeper.OutOfServiceFile, gatekeeper.HoldFile(Keepalived), gatekeeper.HoldFile(Kubelet)),
 	}
 }
 

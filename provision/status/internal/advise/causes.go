@@ -53,7 +53,7 @@ func (c *diagnosis) causes() []remedy.Cause {
 	if len(sure) == 0 { // the network's symptoms follow from nearly any other fault
 		sure = c.networkCauses()
 	}
-	sure = c.withPlannedWork(sure)
+	sure = c.spaceFirst(c.withPlannedWork(sure))
 	if len(sure)+len(vague) == 0 {
 		sure = c.podNetworkCauses()
 	}
@@ -107,13 +107,36 @@ func rebootLast(causes []remedy.Cause) []remedy.Cause {
 // at them. The operations that bring the cluster back finish without such a host, and apply waits for them.
 func (c *diagnosis) mendFirst(causes []remedy.Cause) []remedy.Cause {
 	at := slices.IndexFunc(causes, func(c remedy.Cause) bool { return c.Kind == "operation-unfinished" })
-	repairs := []gatekeeper.State{gatekeeper.AddressChange, gatekeeper.Restore, gatekeeper.Reset, gatekeeper.Shutdown}
+	repairs := []gatekeeper.State{gatekeeper.AddressChange, gatekeeper.Restore, gatekeeper.Reset}
+	if c.st.Quorum.State.HasQuorum() { // otherwise too few masters may be sound for start
+		repairs = append(repairs, gatekeeper.Shutdown)
+	}
 	if at < 0 || slices.ContainsFunc(repairs, c.st.Found.Has) {
 		return causes
 	}
 	rank := map[string]int{"etcd-quota": -2, string(diagnose.MissingProgram): -1}
 	slices.SortStableFunc(causes[at:], func(a, b remedy.Cause) int { return rank[a.Kind] - rank[b.Kind] })
 	return causes
+}
+
+// spaceFirst puts a full etcd before all else, as long as enough members run to free it. Every other repair needs writes.
+func (c *diagnosis) spaceFirst(causes []remedy.Cause) []remedy.Cause {
+	at := slices.IndexFunc(causes, func(c remedy.Cause) bool { return c.Kind == "etcd-quota" })
+	rebuilds := c.st.Found.Has(gatekeeper.Restore) || c.st.Found.Has(gatekeeper.Reset)
+	if at < 0 || rebuilds || len(c.st.Running) > 0 || !c.hasQuorumButForAlarms() {
+		return causes
+	}
+	return slices.Concat(causes[at:at+1], causes[:at], causes[at+1:])
+}
+
+func (c *diagnosis) hasQuorumButForAlarms() bool {
+	voting := 0
+	for _, m := range c.st.Quorum.Members {
+		if m.Role == quorum.Voter && (m.Healthy || m.State == quorum.MemberAlarm) {
+			voting++
+		}
+	}
+	return voting >= c.st.Quorum.Quorum
 }
 
 // awayFirst puts the hosts that do not answer before the first cause whose command would need them.

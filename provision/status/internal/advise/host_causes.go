@@ -52,14 +52,17 @@ func (d hostDiagnosis) causes() []remedy.Cause {
 		return []remedy.Cause{d.cause("rollback-missed", "it was away when an interrupted "+d.h.Files.Note.Verb+" was rolled back").FixedBy(remedy.Recover)}
 	}
 	if slices.Contains(d.st.Found.StrayHolds, d.h.Name) && len(d.st.Running) == 0 {
-		return []remedy.Cause{d.cause("not-installed", "a repair has stopped it, and then finished without it").FixedBy(remedy.Apply)}
+		return []remedy.Cause{d.cause("not-installed", "it was stopped by an operation that has ended without it").FixedBy(remedy.Apply)}
+	}
+	if slices.Contains(d.st.Found.Moved, d.h.Name) && d.givenUp(d.h.Name) {
+		return []remedy.Cause{d.rejoin(d.cause(string(diagnose.Removed), "it has a new address, and is not a member of etcd"))}
 	}
 	if was := d.h.NodeFacts.OtherAddress; was != "" {
 		if d.h.Files.NoNode && d.h.Role == inventory.RoleWorker { // it has no files that could move
 			return []remedy.Cause{d.cause("not-installed", "it has lost its files, and its Node still has the address "+was).FixedBy(remedy.Apply)}
 		}
 		// Only a kubelet that runs can report a new address.
-		if d.h.Kubelet == facts.OK || d.h.Role != inventory.RoleWorker || d.st.Found.Has(gatekeeper.AddressChange) {
+		if d.h.Kubelet == facts.OK || d.st.Found.Has(gatekeeper.AddressChange) {
 			return []remedy.Cause{d.cause(string(diagnose.AddressGone), "its Node has the address "+was+", and the inventory says "+d.h.Address).FixedBy(remedy.Addresses)}
 		}
 	}
@@ -198,14 +201,15 @@ func (d hostDiagnosis) explain(component diagnose.Component, symptom string) (re
 	return d.silent(f, symptom)
 }
 
-// stopped leaves two units to apply: keepalived, whose settings may be about to change, and the
-// kubelet of a host that may have to join first.
+// stopped leaves three units to apply: keepalived, whose settings may be about to change, the kubelet
+// of a host that may have to join first, and an HAProxy that may lack a file.
 func (d hostDiagnosis) stopped(unit diagnose.Component) remedy.Cause {
 	cause := d.cause("stopped", string(unit)+" is stopped")
 	if m, _ := d.st.Member(d.h.Name); unit == diagnose.Kubelet && m.State == quorum.MemberAbsent && d.h.Files.Marker.Established && d.st.Quorum.State.HasQuorum() {
 		return d.rejoin(d.cause(string(diagnose.Removed), "it is stopped, and not a member of etcd"))
 	}
-	if unit == diagnose.Keepalived || unit == diagnose.Kubelet && (d.h.Node == facts.NodeMissing || d.h.Files.NoNode) {
+	mustJoin := d.h.Node == facts.NodeMissing || d.h.Files.NoNode
+	if unit == diagnose.Keepalived || unit == diagnose.Kubelet && mustJoin || unit == diagnose.HAProxy && len(d.h.Gaps) > 0 {
 		return cause.FixedBy(remedy.Apply)
 	}
 	return cause.FixedBy(advice.New("systemctl enable --now %s", string(unit))).OnHost()
@@ -236,11 +240,17 @@ func (d hostDiagnosis) silent(f diagnose.Finding, symptom string) (remedy.Cause,
 		return d.rejoin(d.cause(string(diagnose.Removed), "it is not a member of etcd")), true
 	case f.Component == diagnose.Etcd && m.State == quorum.MemberIsolated && quorate:
 		return d.cause("network", "its etcd runs, but is cut off from the other members").ShownBy(remedy.Preflight, "Let port 2380 pass between the control plane nodes."), true
+	case f.Component == diagnose.Etcd && m.State == quorum.MemberForeign && quorate:
+		return d.rejoin(d.cause(string(diagnose.Removed), "its etcd has the data of another cluster, as from before a restore")), true
 	case f.Component.IsPod() && !quorate:
 		return remedy.Cause{}, false
 	}
-	return d.cause("not-answering", fmt.Sprintf("%s does not work: %s", f.Component, symptom)).
-		ShownBy(f.Component.LogCommand(), "If it has just started, wait a minute. Otherwise read its log.").OnHost().Uncertain(), true
+	cause := d.cause("not-answering", fmt.Sprintf("%s does not work: %s", f.Component, symptom)).
+		ShownBy(f.Component.LogCommand(), "If it has just started, wait a minute. Otherwise read its log.").OnHost().Uncertain()
+	if f.Component == diagnose.Etcd && m.Role == quorum.Voter { // a member with data from before a restore waits in silence
+		cause = cause.Advising(cause.Note.Say(" If nothing helps, rebuild the member: ").Run(advice.Replace(d.h.Name)))
+	}
+	return cause, true
 }
 
 // remedy gives a cause the command for what the component has said.

@@ -9,6 +9,7 @@ import (
 	"github.com/ha-install/ha-install/provision/internal/advice"
 	"github.com/ha-install/ha-install/provision/internal/diagnose"
 	"github.com/ha-install/ha-install/provision/internal/gatekeeper"
+	"github.com/ha-install/ha-install/provision/quorum"
 	"github.com/ha-install/ha-install/provision/status/internal/facts"
 	"github.com/ha-install/ha-install/provision/status/internal/remedy"
 )
@@ -19,7 +20,9 @@ func (c *diagnosis) withPlannedWork(faults []remedy.Cause) []remedy.Cause {
 		return faults
 	}
 	if moved := c.addressCause(); moved != nil { // nearly every other symptom follows from it
-		return append(moved, slices.DeleteFunc(faults, func(f remedy.Cause) bool { return f.Kind != "host-unreachable" || c.keyMoved(f.Host) })...)
+		return append(moved, slices.DeleteFunc(faults, func(f remedy.Cause) bool {
+			return f.Kind != "etcd-quota" && (f.Kind != "host-unreachable" || c.keyMoved(f.Host))
+		})...)
 	}
 	var first, last []remedy.Cause
 	for _, h := range c.st.Hosts {
@@ -63,7 +66,7 @@ func (c *diagnosis) addressCause() []remedy.Cause {
 		return []remedy.Cause{cause.ShownBy(advice.New("ha-install migrate addresses --plan --from OLD_INVENTORY INVENTORY"), "If the hosts have moved, that verifies their keys against the old addresses. Otherwise correct the inventory.")}
 	}
 	for _, f := range c.st.Found.Findings {
-		if f.State == gatekeeper.OtherAddresses || f.State == gatekeeper.AddressChange {
+		if f.State == gatekeeper.OtherAddresses && c.memberHasMoved() || f.State == gatekeeper.AddressChange {
 			cause.Text = f.What
 			if f.State == gatekeeper.AddressChange { // a reset may have overtaken it
 				return []remedy.Cause{cause.FixedBy(f.Command)}
@@ -74,10 +77,23 @@ func (c *diagnosis) addressCause() []remedy.Cause {
 	return nil
 }
 
-// halfShutDown reports whether a master's kubelet is stopped. No repair works until it runs again.
+// memberHasMoved is false if only masters that etcd has given up have other addresses. Those must join anew.
+func (c *diagnosis) memberHasMoved() bool {
+	return slices.ContainsFunc(c.st.Found.Moved, func(name string) bool { return !c.givenUp(name) })
+}
+
+// givenUp reports whether a cluster with quorum has no member for a master.
+func (c *diagnosis) givenUp(master string) bool {
+	m, _ := c.st.Member(master)
+	return c.st.Quorum.State.HasQuorum() && m.Role == quorum.NoRole
+}
+
+// halfShutDown reports whether a master's kubelet is stopped, and could start. No repair works until it runs again.
 func (c *diagnosis) halfShutDown() bool {
 	return !c.st.Found.Has(gatekeeper.Restore) && !c.st.Found.Has(gatekeeper.Reset) && slices.ContainsFunc(c.st.Hosts, func(h facts.Host) bool {
-		return h.SSH == facts.OK && h.Files.Marker.Established && !h.Files.NoNode && h.Kubelet != facts.OK && !c.st.OutOfService(h.Name)
+		stopped := h.SSH == facts.OK && h.Files.Marker.Established && !h.Files.NoNode && h.Kubelet != facts.OK
+		crashes := slices.ContainsFunc(h.Logs.Findings, func(f diagnose.Finding) bool { return f.Component == diagnose.Kubelet && f.Crashing })
+		return stopped && !crashes && !c.st.OutOfService(h.Name)
 	})
 }
 

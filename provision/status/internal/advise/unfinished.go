@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"github.com/ha-install/ha-install/provision/internal/advice"
+	"github.com/ha-install/ha-install/provision/internal/diagnose"
 	"github.com/ha-install/ha-install/provision/internal/gatekeeper"
 	"github.com/ha-install/ha-install/provision/status/internal/remedy"
 )
@@ -43,12 +44,15 @@ func (c *diagnosis) interruptedCause() []remedy.Cause {
 	return nil
 }
 
+// withoutMember are the kinds of causes that keep a master's member down until it has joined anew.
+var withoutMember = []string{"data-missing", "not-installed", string(diagnose.Removed), string(diagnose.LogOutOfRange), string(diagnose.DamagedData)}
+
 // lacksMaster reports whether one of the causes is a master that must be brought back or replaced. A
 // restore or a reset goes on with one that was reinstalled.
 func (c *diagnosis) lacksMaster(causes []remedy.Cause) bool {
 	rebuilds := c.st.Found.Has(gatekeeper.Restore) || c.st.Found.Has(gatekeeper.Reset)
 	return slices.ContainsFunc(causes, func(cause remedy.Cause) bool {
-		return cause.Kind == "host-unreachable" || !rebuilds && (cause.Kind == "data-missing" || cause.Kind == "not-installed")
+		return cause.Kind == "host-unreachable" || !rebuilds && slices.Contains(withoutMember, cause.Kind)
 	})
 }
 
