@@ -39,6 +39,16 @@ func verb(line string) func(*Operator, Move) string {
 	return func(*Operator, Move) string { return "ha-install " + line }
 }
 
+// secondRun sometimes makes its own occasion, because the first run of a rare verb seldom precedes it by chance.
+func secondRun(verb string) func(*Operator, Move) string {
+	return func(o *Operator, m Move) string {
+		if m.Which%2 == 1 {
+			_ = o.Run("ha-install "+verb+" INVENTORY", o.Current(), Kill{}) // it may refuse, as any move
+		}
+		return "ha-install " + verb + " --finish INVENTORY"
+	}
+}
+
 var moves = map[string]move{
 	"apply":              {2, 20, verb("apply INVENTORY")},
 	"join":               {2, 60, func(o *Operator, _ Move) string { o.AddMaster(); return "ha-install apply INVENTORY" }},
@@ -52,9 +62,9 @@ var moves = map[string]move{
 	"ca":                 {5, 200, verb("certs rotate-ca INVENTORY")},
 	"ca finish":          {5, 110, verb("certs rotate-ca --finish INVENTORY")},
 	"secrets":            {1, 80, verb("certs rotate-encryption-key INVENTORY")},
-	"secrets finish":     {1, 45, verb("certs rotate-encryption-key --finish INVENTORY")},
+	"secrets finish":     {1, 45, secondRun("certs rotate-encryption-key")},
 	"tokens":             {1, 90, verb("certs rotate-service-account-key INVENTORY")},
-	"tokens finish":      {1, 45, verb("certs rotate-service-account-key --finish INVENTORY")},
+	"tokens finish":      {1, 45, secondRun("certs rotate-service-account-key")},
 	"renew":              {2, 70, verb("certs renew --all INVENTORY")},
 	"reboot":             {2, 70, verb("reboot INVENTORY")},
 	"defragment":         {1, 15, verb("etcd defragment --all INVENTORY")},
@@ -234,7 +244,11 @@ func reinstall(o *Operator, m Move) string {
 	return ""
 }
 
+// replace often makes its own occasion, because it refuses a master that is not lost.
 func replace(o *Operator, m Move) string {
+	if len(o.off()) == 0 && m.Item%2 == 0 {
+		die(o, m)
+	}
 	off := o.off()
 	switch {
 	case len(off) == 0:

@@ -20,7 +20,7 @@ const patience = 16
 // WayOut does what status prints, and what a refusal names, until the cluster passes with nothing
 // unfinished. A host that is off stays off.
 func (o *Operator) WayOut() {
-	o.note("# the way out")
+	o.note(wayOut)
 	line, tried := "", map[string]int{}
 	for range patience {
 		if line == "" && len(o.Wrong) == 0 {
@@ -46,6 +46,8 @@ func (o *Operator) WayOut() {
 	}
 	o.wrong("no PASS after %d commands", patience)
 }
+
+const wayOut = "# the way out"
 
 const askAgain = "ha-install status INVENTORY"
 
@@ -123,7 +125,7 @@ func (o *Operator) follow(line string) string {
 	if flag := moreFlags.FindStringSubmatch(run); flag != nil && rebuilds {
 		return line + " " + flag[1]
 	}
-	if v := runningVersion.FindStringSubmatch(run); v != nil && (o.lacksMaster() || strings.HasPrefix(run, v[0])) {
+	if v := runningVersion.FindStringSubmatch(run); v != nil && (o.lacksMaster() || strings.HasPrefix(run, v[0]) || o.metBefore()) {
 		o.Edit(func(c *inventory.Cluster) { c.Spec.Kubernetes.Version = v[1] })
 		if strings.HasPrefix(line, "ha-install upgrade") {
 			return NextAfter(err.Error())
@@ -139,6 +141,13 @@ func (o *Operator) follow(line string) string {
 		return ""
 	}
 	return NextAfter(err.Error())
+}
+
+// metBefore reports whether the last command has ended like this before, on the way out. The first of the
+// two commands that it offers has then not helped.
+func (o *Operator) metBefore() bool {
+	last := len(o.Transcript) - 1
+	return slices.Contains(o.Transcript[slices.Index(o.Transcript, wayOut)+1:last], o.Transcript[last])
 }
 
 // newHost returns a listed master that has not joined, or lists one.
