@@ -51,7 +51,7 @@ func Join(k *node.Kit, ih inventory.Host) phase.Phase {
 				err = restartJoin(ctx, k, ih, found)
 			case joinPromote:
 				phase.Tell(ctx, ih.Name+": an earlier join was interrupted before promotion; resuming it")
-				err = promoteLearner(ctx, k, ih, found.member.ID, largestDatabase(found.verdict))
+				err = promoteLearner(ctx, k, ih, found.member.ID, found.verdict.LargestDatabase())
 			}
 			if err != nil {
 				return err

@@ -15,17 +15,9 @@ import (
 	"github.com/ha-install/ha-install/templates/timing"
 )
 
-// largestDatabase is the most that a learner may have to fetch, whichever member leads by then.
-func largestDatabase(v quorum.Verdict) (bytes int64) {
-	for _, m := range v.Members {
-		bytes = max(bytes, m.DBSize)
-	}
-	return bytes
-}
-
 // requireSpaceToJoin leaves a small database to preflight, which asks every new master for more.
 func requireSpaceToJoin(ctx context.Context, s *session.Session, ih inventory.Host, v quorum.Verdict) error {
-	size := largestDatabase(v)
+	size := v.LargestDatabase()
 	if size <= etcd.SmallDatabase {
 		return nil
 	}
@@ -51,7 +43,7 @@ const progressSample = 10 * time.Second
 
 // worthKeeping reports whether the learner of a failed join has a large database, or is getting it.
 func worthKeeping(ctx context.Context, s *session.Session, ih inventory.Host, found joinFacts) bool {
-	if found.action() != joinPromote || largestDatabase(found.verdict) <= etcd.SmallDatabase {
+	if found.action() != joinPromote || found.verdict.LargestDatabase() <= etcd.SmallDatabase {
 		return false
 	}
 	if found.member.Healthy {

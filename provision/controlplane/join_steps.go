@@ -234,7 +234,7 @@ func addMember(ctx context.Context, k *node.Kit, ih inventory.Host) error {
 	if err := startLearner(ctx, k, ih, verdict.Members); err != nil {
 		return err
 	}
-	return promoteLearner(ctx, k, ih, learner.ID, largestDatabase(verdict))
+	return promoteLearner(ctx, k, ih, learner.ID, verdict.LargestDatabase())
 }
 
 // A failing kubelet gets less time than a learner, since nothing can start without it.

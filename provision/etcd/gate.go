@@ -78,16 +78,17 @@ type gating struct {
 
 // probe hashes large databases only when all else holds.
 func (g *gating) probe(ctx context.Context) quorum.Verdict {
-	o := Options{Hash: g.want.Hash, NoSpace: g.want.NoSpace, onlySmall: true}
+	o := Options{Hash: g.want.Hash, NoSpace: g.want.NoSpace, HashUpTo: SmallDatabase}
 	v, hashed := g.m.probe(ctx, o)
 	if g.catchesUp(v) {
 		phase.Progressed(ctx)
 	}
-	if !o.Hash || hashed || g.want.OnlySmall || g.want.Check(v) != nil {
+	tooLarge := g.want.HashUpTo > 0 && v.LargestDatabase() > g.want.HashUpTo
+	if !o.Hash || hashed || tooLarge || g.want.Check(v) != nil {
 		return v
 	}
 	g.hashes++
-	o.onlySmall, o.retry = false, g.hashes > hashAttempts
+	o.HashUpTo, o.retry = g.want.HashUpTo, g.hashes > hashAttempts
 	return g.m.Probe(ctx, o)
 }
 

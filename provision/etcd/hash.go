@@ -14,6 +14,10 @@ import (
 // SmallDatabase is the size up to which etcd fetches, loads or hashes a database in about a second.
 const SmallDatabase = 64 << 20
 
+// LiveHashLimit is the largest database to hash while it has clients. A member applies no write during its
+// hash, and all members must hash at once. From the page cache, this size takes about half a second.
+const LiveHashLimit = 1 << 30
+
 const (
 	// hashPatience is how long a hash of a small database may take, and how long any member may be silent during one.
 	hashPatience = 60 * time.Second
@@ -22,9 +26,9 @@ const (
 	hashPoll    = 5 * time.Second
 )
 
-func anyLarge(views []quorum.View) bool {
+func anyLarger(views []quorum.View, bytes int64) bool {
 	for _, v := range views {
-		if v.Last != nil && v.Last.DBSize > SmallDatabase {
+		if v.Last != nil && v.Last.DBSize > bytes {
 			return true
 		}
 	}
@@ -82,7 +86,7 @@ func (c *conn) hash(ctx context.Context, rev, size int64, extends bool) (*quorum
 	return nil, err
 }
 
-// watchHash asks for the member list, because a status or a read may wait for the hash.
+// watchHash asks for the member list, because a status waits for the hash.
 func (c *conn) watchHash(ctx context.Context, size int64, extends bool) error {
 	answered := time.Now()
 	for pause(ctx, hashPoll) == nil {

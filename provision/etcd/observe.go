@@ -26,9 +26,10 @@ type Options struct {
 	Inputs   bool // attach the raw View to each row of the verdict
 	// NoSpace ignores NOSPACE alarms and skips the write probe, for the steps that precede disarming.
 	NoSpace bool
+	// HashUpTo leaves the hash out if a database is larger, in bytes; 0: never. See LiveHashLimit.
+	HashUpTo int64
 
-	onlySmall bool // Hash leaves out large databases
-	retry     bool // the hash does not count as progress
+	retry bool // the hash does not count as progress
 }
 
 // Probe observes and assesses the cluster once, and stores the sample.
@@ -100,7 +101,7 @@ func (m *Members) Observe(ctx context.Context, o Options) quorum.Observation {
 	once.Wait()
 	catchUp(ctx, obs.Views, conns)
 	obs.At = m.now() // when leader and term were read, however long the hash takes
-	obs.Hashed = o.Hash && !(o.onlySmall && anyLarge(obs.Views))
+	obs.Hashed = o.Hash && (o.HashUpTo == 0 || !anyLarger(obs.Views, o.HashUpTo))
 	if obs.Hashed {
 		hashAll(whole, obs.Views, conns, !o.retry)
 	}

@@ -6,12 +6,14 @@ import (
 	"fmt"
 	"strconv"
 	"strings"
+	"sync/atomic"
 	"time"
 
 	"github.com/ha-install/ha-install/inventory"
 	"github.com/ha-install/ha-install/provision/etcd"
 	"github.com/ha-install/ha-install/provision/layout"
 	"github.com/ha-install/ha-install/provision/phase"
+	"github.com/ha-install/ha-install/provision/quorum"
 	"github.com/ha-install/ha-install/provision/session"
 )
 
@@ -147,6 +149,38 @@ func (w *loadWatch) askSizes(ctx context.Context) {
 		}
 	}
 	w.asked = ctx.Err() == nil
+}
+
+// laggards measures the members that a quorum gate waits for. An earlier run may have started them.
+type laggards struct {
+	s        *session.Session
+	seen     atomic.Pointer[quorum.Verdict]
+	measures map[string]func(context.Context) (phase.Measure, error) // by host
+}
+
+// measure returns the measure of the member that has come least far.
+func (l *laggards) measure(ctx context.Context) (last phase.Measure, _ error) {
+	v := l.seen.Load()
+	if v == nil {
+		return last, nil
+	}
+	if l.measures == nil {
+		l.measures = map[string]func(context.Context) (phase.Measure, error){}
+	}
+	for _, member := range v.Members {
+		ih, listed := l.s.Cluster.HostByName(member.Host)
+		if !listed || member.Healthy || member.HostDown || ctx.Value(measuredKey{ih.Name}) != nil {
+			continue
+		}
+		if l.measures[ih.Name] == nil {
+			l.measures[ih.Name] = Loading(l.s, ih)
+		}
+		// A host that does not answer is the gate's to report.
+		if m, err := l.measures[ih.Name](ctx); err == nil && m.What != "" && (last.What == "" || m.Done < last.Done) {
+			last = m
+		}
+	}
+	return last, nil
 }
 
 // measuredKey marks the context of a check whose master is measured already.

@@ -12,6 +12,7 @@ import (
 	"github.com/ha-install/ha-install/provision/phase"
 	"github.com/ha-install/ha-install/provision/quorum"
 	"github.com/ha-install/ha-install/provision/session"
+	"github.com/ha-install/ha-install/provision/units"
 )
 
 // Quorum is the standard gate: every voter healthy, no learner, a stable term. It prints
@@ -29,9 +30,13 @@ func QuorumWhileJoining(s *session.Session, title string, voters ...inventory.Ho
 
 // QuorumWith waits until want holds and the given hosts are voters. It prints the member table.
 func QuorumWith(s *session.Session, want quorum.Want, voters ...inventory.Host) phase.Check {
-	return phase.Check{Name: "quorum", Run: func(ctx context.Context) error {
+	lagging := &laggards{s: s}
+	return phase.Tracked(phase.Check{Name: "quorum", Run: func(ctx context.Context) error {
 		want := want
-		want.Watch = ReportWaiting(ctx)
+		want.Watch = func(v quorum.Verdict, missing string) {
+			lagging.seen.Store(&v)
+			ReportWaiting(ctx)(v, missing)
+		}
 		// The phase's own deadline is shorter; this is its upper bound.
 		v, err := s.AwaitVerdict(ctx, want, etcd.JoinGateBudget)
 		if err != nil {
@@ -43,15 +48,21 @@ func QuorumWith(s *session.Session, want quorum.Want, voters ...inventory.Host) 
 			}
 		}
 		ReportVerdict(ctx, v, want.What, nil)
+		if size := v.LargestDatabase(); want.HashUpTo == etcd.LiveHashLimit && size > want.HashUpTo {
+			phase.Tell(ctx, "did not compare the members' data, because a hash of "+units.Bytes(size)+" would hold up all writes")
+		}
 		return nil
-	}}
+	}}, lagging.measure)
 }
 
 // AllMastersVote checks for one voter per master, no learner, one cluster ID and equal data hashes. A run
 // that has changed nothing compares only small databases, so that its time does not grow with the data.
 func AllMastersVote(s *session.Session) phase.Check {
 	return phase.Check{Name: "quorum", Run: func(ctx context.Context) error {
-		want := quorum.Want{What: "verify", Voters: len(s.Cluster.ControlPlanes()), AllHealthy: true, Hash: true, OnlySmall: s.Unchanged()}
+		want := quorum.Want{What: "verify", Voters: len(s.Cluster.ControlPlanes()), AllHealthy: true, Hash: true, HashUpTo: etcd.LiveHashLimit}
+		if s.Unchanged() {
+			want.HashUpTo = etcd.SmallDatabase
+		}
 		return QuorumWith(s, want).Run(ctx)
 	}}
 }

@@ -86,6 +86,14 @@ type Member struct {
 	Inputs *View `json:"inputs,omitempty"`
 }
 
+// LargestDatabase is the size of the largest database among the members that answered, in bytes.
+func (v Verdict) LargestDatabase() (bytes int64) {
+	for _, m := range v.Members {
+		bytes = max(bytes, m.DBSize)
+	}
+	return bytes
+}
+
 // Numbers are the quorum arithmetic. Quorum is a majority of all voters, never of the
 // healthy ones: that would allow a restart with 3 of 5 healthy.
 type Numbers struct {

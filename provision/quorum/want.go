@@ -16,7 +16,7 @@ type Want struct {
 	Learners   int    // exactly; AnyLearners
 	AllHealthy bool   // every voter except those in Missing
 	Hash       bool   // equal HashKV too
-	OnlySmall  bool   // Hash leaves out large databases
+	HashUpTo   int64  // Hash leaves out larger databases, in bytes; 0: none
 	NoSpace    bool   // ignore NOSPACE alarms and skip the write probe
 	// Missing are the peer URLs of voters known to be down. They still count towards the quorum size.
 	Missing []string

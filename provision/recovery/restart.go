@@ -44,7 +44,7 @@ func (rc *recovery) restartUnresponsive() []phase.Stage {
 				if err := system.RunAll(ctx, rc.On(ih.Name), commands...); err != nil {
 					return err
 				}
-				waiting, cancel := context.WithTimeout(ctx, etcdWakeTimeout)
+				waiting, cancel := phase.WithStallTimeout(ctx, etcdWakeTimeout, 0)
 				defer cancel()
 				if err := phase.Wait(waiting, rc.etcdAnswersAlone(ih, watch)); err != nil {
 					rc.noteCrash(err)
@@ -57,14 +57,16 @@ func (rc *recovery) restartUnresponsive() []phase.Stage {
 	})}
 }
 
-// etcdWakeTimeout is how long an etcd may take to come up alone.
+// etcdWakeTimeout is how long an etcd may take to come up alone, once it has loaded its database.
 const etcdWakeTimeout = 2 * time.Minute
 
 // etcdAnswersAlone waits until a host's etcd answers. For WaySurvivor it gives up early: an etcd
 // that runs but stays silent is waiting for quorum.
 func (rc *recovery) etcdAnswersAlone(ih inventory.Host, watch *diagnose.Watch) phase.Check {
 	serves := gate.EtcdServes(rc.Session, ih)
+	loading := gate.Loading(rc.Session, ih)
 	var since time.Time
+	var loaded int64
 	return phase.Check{Name: serves.Name, Run: func(ctx context.Context) error {
 		err := serves.Run(ctx)
 		if err == nil {
@@ -86,6 +88,10 @@ func (rc *recovery) etcdAnswersAlone(ih inventory.Host, watch *diagnose.Watch) p
 		case since.IsZero():
 			since = time.Now()
 		case time.Since(since) > timing.LinkOf(ctx).Allow(aloneBudget, timing.RequestTrips):
+			if m, _ := loading(ctx); m.Done > loaded { // one that cannot be measured counts as silent
+				since, loaded = time.Now(), m.Done
+				return err
+			}
 			return phase.Final(errors.New("it runs but does not answer: it has had no quorum since it started"))
 		}
 		return err

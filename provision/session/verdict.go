@@ -5,6 +5,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/ha-install/ha-install/provision/etcd"
 	"github.com/ha-install/ha-install/provision/layout"
 	"github.com/ha-install/ha-install/provision/phase"
 	"github.com/ha-install/ha-install/provision/quorum"
@@ -29,7 +30,7 @@ func (s *Session) verdictAhead(ctx context.Context, want quorum.Want, budget tim
 	v, err := phase.AskOnce(ctx, s.Etcd, func() (quorum.Verdict, error) {
 		ctx, giveUp := context.WithCancel(ctx)
 		defer giveUp()
-		least := quorum.Want{Learners: quorum.AnyLearners, Hash: true, OnlySmall: true}
+		least := quorum.Want{Learners: quorum.AnyLearners, Hash: true, HashUpTo: etcd.SmallDatabase}
 		least.Watch = func(v quorum.Verdict, _ string) {
 			if miss := least.Check(v); miss != nil && !miss.OnlyStability {
 				giveUp()
@@ -63,7 +64,7 @@ func (s *Session) AwaitVerdict(ctx context.Context, want quorum.Want, budget tim
 	for _, ih := range s.absentMasters() {
 		want.Missing = append(slices.Clip(want.Missing), layout.PeerURL(ih))
 	}
-	if phase.Ahead(ctx) && (!want.Hash || want.OnlySmall) {
+	if phase.Ahead(ctx) && (!want.Hash || want.HashUpTo == etcd.SmallDatabase) {
 		return s.verdictAhead(ctx, want, budget)
 	}
 	if s.lock == nil || want.Hash || want.NoSpace { // no change counter, or not the kind of check that is cached

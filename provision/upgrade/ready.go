@@ -14,6 +14,7 @@ import (
 	"github.com/ha-install/ha-install/inventory"
 	"github.com/ha-install/ha-install/provision/balancer"
 	"github.com/ha-install/ha-install/provision/clusterdns"
+	"github.com/ha-install/ha-install/provision/etcd"
 	"github.com/ha-install/ha-install/provision/failure"
 	"github.com/ha-install/ha-install/provision/gate"
 	"github.com/ha-install/ha-install/provision/host"
@@ -48,7 +49,7 @@ func (u *clusterUpgrade) ready() phase.Phase {
 		checks = append(checks, gate.OtherMastersHealthy(u.Session, u.order[0]))
 	} else {
 		checks = append(checks,
-			gate.QuorumWith(u.Session, quorum.Want{What: "before any change", Voters: len(u.order), AllHealthy: true, Hash: true}),
+			gate.QuorumWith(u.Session, quorum.Want{What: "before any change", Voters: len(u.order), AllHealthy: true, Hash: true, HashUpTo: etcd.LiveHashLimit}),
 			gate.OtherMastersHealthy(u.Session, u.order[0]),
 			gate.ComponentsRunning(u.Session, u.order[0]),
 			gate.LeadersElected(u.Session),

@@ -84,6 +84,13 @@ func TestVerbsOutlastAFullDatabase(t *testing.T) {
 			o.weigh()
 			o.toWantedVersion()
 			o.takes("upgrade INVENTORY", 6*diskTime)
+			o.says("upgrade", o.Said, "did not compare the members' data")
+		}},
+		{"a run that finds a member still loading", threeMasters, func(_ *testing.T, o *Operator) {
+			o.World.Weigh(fullDatabase, fullDatabase/2, sim.Pace{Link: slowPace.Link, Disk: slowPace.Disk / 2})
+			o.PowerOff("cp-2")
+			o.PowerOn("cp-2")
+			o.takes("apply INVENTORY", 2*diskTime)
 		}},
 		{"defragment", threeMasters, func(_ *testing.T, o *Operator) {
 			o.World.Weigh(fullDatabase, fullDatabase, sim.Pace{Link: slowPace.Link, Disk: slowPace.Disk / 2})
@@ -214,18 +221,34 @@ func TestWorkThatWouldFillTheDiskIsRefused(t *testing.T) {
 	})
 }
 
-func TestAnIdleRunTakesNoLongerOnAFullDatabase(t *testing.T) {
+func TestNoHashHoldsUpALargeLiveDatabase(t *testing.T) {
 	t.Parallel()
-	takeAll(t, []sequence{{"apply and status", threeMasters, func(t *testing.T, o *Operator) {
-		o.must("apply INVENTORY")
-		o.weigh()
-		o.must("apply INVENTORY")
-		calls := o.World.Trace()
-		o.Status(o.Current())
-		if slices.ContainsFunc(append(calls, o.World.Trace()...), func(c sim.Call) bool { return c.Name == "etcd hash" }) {
-			t.Error("the members were asked for their hashes")
-		}
-	}}})
+	var rows []sequence
+	for _, row := range []struct {
+		line   string
+		size   int64
+		hashes bool
+	}{
+		{"apply INVENTORY", 60 << 20, true},
+		{"apply INVENTORY", 500 << 20, false},
+		{"status INVENTORY", 500 << 20, false},
+		{"etcd defragment --all INVENTORY", 500 << 20, true},
+		{"etcd defragment --all INVENTORY", 2 << 30, false},
+	} {
+		rows = append(rows, sequence{fmt.Sprint(row.line, " with ", row.size>>20, " MiB"), threeMasters, func(t *testing.T, o *Operator) {
+			o.must("apply INVENTORY")
+			o.World.Weigh(row.size, row.size, sim.Pace{})
+			if strings.HasPrefix(row.line, "status") {
+				o.Status(o.Current())
+			} else {
+				o.must(row.line)
+			}
+			if hashed := slices.ContainsFunc(o.World.Trace(), func(c sim.Call) bool { return c.Name == "etcd hash" }); hashed != row.hashes {
+				t.Errorf("the members were asked for their hashes: %t", hashed)
+			}
+		}})
+	}
+	takeAll(t, rows)
 }
 
 // toKubeadmsProbes gives the masters the manifests and documents of a release that patched no probes.
