@@ -24,6 +24,7 @@ type rebuildFlags struct {
 	planOnly   bool   // --plan
 	confirm    string // the cluster's name
 	backups    string // the directory
+	leave      bool   // --leave-backup-on-masters
 	encryption backupcmd.EncryptionFlags
 	identity   string
 }
@@ -37,6 +38,7 @@ func (f *rebuildFlags) add(c *cobra.Command) {
 	_ = c.MarkFlagDirname("backup-directory") // cannot fail: the flag exists
 	c.Flags().StringVar(&f.identity, "identity", "", "age identity file to decrypt and check the backup's keys; needed on bare hosts")
 	_ = c.MarkFlagFilename("identity") // cannot fail: the flag exists
+	backupcmd.AddLeaveFlag(c, &f.leave)
 	f.encryption.Add(c)
 }
 
@@ -46,7 +48,7 @@ func (f *rebuildFlags) backup(cluster *inventory.Cluster, base string) (o snapsh
 	if o.Seal, err = f.encryption.Seal(cluster); err != nil {
 		return o, want, err
 	}
-	o.Directory = backupcmd.BackupDirectory(base, f.backups)
+	o.Directory, o.LeaveOnMasters = backupcmd.BackupDirectory(base, f.backups), f.leave
 	if want.Openers, err = backup.LoadIdentities(f.identity, ""); err != nil {
 		err = &exitcode.UsageError{Err: err}
 	}

@@ -24,7 +24,8 @@ master, reports their state, and chooses the way that loses the least data:
   survivor    rebuild etcd on the remaining masters from the most up-to-date
               member. Every write that reached that member is kept
   backup      restore the intact backup with the highest revision, if no master
-              has data or a backup of the same cluster is more recent
+              has data or a backup of the same cluster is more recent. It may
+              lie on this machine or on a master
 
 recover never rebuilds a cluster that has quorum. If a restore was interrupted before
 it started the new cluster, --way bring-back abandons it and restarts what it stopped.

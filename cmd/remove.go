@@ -23,7 +23,7 @@ apply joins it again.
 remove first checks that the others have quorum without the host, and shows how many
 more masters the cluster could lose. If that is none, it refuses without --force. It
 always refuses to break quorum. Before removing a master, it saves a verified etcd
-snapshot on this machine (see "ha-install backup").
+snapshot on the masters, which it fetches at the end (see "ha-install backup").
 
 It then drains the node, respecting disruption budgets, and waits until the evicted
 workloads are as ready as before. If they cannot run elsewhere, the node takes them

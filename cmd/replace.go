@@ -44,7 +44,7 @@ members, one at a time, before the first join: no member is added while a voter 
 down. With fewer new hosts than lost ones, the cluster shrinks. With none, use
 "ha-install remove --dead". Name dead workers too; replace removes their Nodes.
 
-replace always checks quorum and saves a verified etcd snapshot on this machine (see
+replace always checks quorum and saves a verified etcd snapshot, first on the masters (see
 "ha-install backup"). It removes the lost member by its ID and deletes its Node. The
 new host then joins as in apply: the balancers are updated, and a learner is added and
 promoted once it has caught up. Without quorum, replace changes nothing; use

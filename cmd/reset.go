@@ -36,7 +36,7 @@ An adopted cluster also needs --even-if-adopted.
 	})
 	flags.Add(c)
 	c.Flags().StringVar(&confirm, "confirm", "", "confirm with the cluster's name instead of typing it")
-	snapshot.Add(c)
+	snapshot.AddLocal(c)
 	c.Flags().BoolVar(&options.NoBackup, "no-backup", false, "do not take a backup first")
 	c.Flags().BoolVar(&evenAdopted, "even-if-adopted", false, "also remove a cluster that ha-install did not make")
 	c.MarkFlagsMutuallyExclusive("no-backup", "backup-directory")

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"strings"
+	"sync"
 
 	"github.com/spf13/cobra"
 
@@ -29,7 +30,8 @@ On the same masters, before it stops anything, restore:
   4. checks that the masters' encryption keys decrypt the backup's Secrets
   5. refuses to delete a Node that joined after the backup, if the inventory lacks it
   6. backs up the current state, if a member can provide a snapshot
-  7. uploads the snapshot and builds the new data beside the old on all masters
+  7. uploads the snapshot to one master, unless one has it; the masters pass it on
+  8. builds the new data beside the old on all masters
 
 It then stops the kubelet, API server, controllers and etcd on all masters. Old data
 is moved aside, never deleted. All masters start etcd from the snapshot as a new
@@ -66,7 +68,7 @@ func newRestore() *cobra.Command {
 	})
 	flags.add(c)
 	c.AddCommand(newRestoreObjects())
-	c.Flags().StringVar(&from, "from", "", "the backup's directory or name, or the URL of a copy to fetch and verify first")
+	c.Flags().StringVar(&from, "from", "", "the backup's directory or name, or the URL of a copy; one on the masters is restored from there")
 	_ = c.MarkFlagDirname("from") // cannot fail: the flag exists
 	c.Flags().BoolVar(&again, "again", false, "restore even if this backup was already restored")
 	c.RunE = func(c *cobra.Command, args []string) error {
@@ -85,12 +87,19 @@ func newRestore() *cobra.Command {
 			return &exitcode.UsageError{Err: err}
 		}
 		o.From = backupcmd.Resolve(o.Backup.Directory, cluster.Metadata.Name, from)
-		if strings.Contains(from, "://") {
+		fetch := sync.OnceValues(func() (string, error) {
 			r, err := copyTo.Fetch(c, cluster, base, from, o.Backup.Directory, o.Expected)
 			if err != nil {
-				return fmt.Errorf("%w; nothing was changed", err)
+				return "", fmt.Errorf("%w; nothing was changed", err)
 			}
-			o.From = r.Path
+			return r.Path, nil
+		})
+		if strings.HasPrefix(from, "masters://") { // it is restored from there, if possible
+			o.Fetch = fetch
+		} else if strings.Contains(from, "://") {
+			if o.From, err = fetch(); err != nil {
+				return err
+			}
 		}
 		return flags.rebuild(c, cluster, base, args, "discards everything written to the cluster since the backup",
 			restore.Workflow(o).Plan, func() session.Workflow { return restore.Workflow(o) })

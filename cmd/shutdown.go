@@ -15,7 +15,8 @@ import (
 )
 
 const shutdownHelp = `shutdown stops the whole cluster, and powers its hosts off. It first says how long the
-certificates allow the cluster to stay off, and saves a verified backup on this machine.
+certificates allow the cluster to stay off, and saves a verified backup on the masters.
+It fetches that backup to this machine before it powers the masters off.
 
 It cordons all Nodes, and ends the pods that have volumes with their own grace
 periods: first those with network volumes, then those with local ones. Disruption

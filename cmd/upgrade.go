@@ -44,8 +44,8 @@ Before any change, upgrade checks that:
   - kubeadm-config matches the inventory
 
 It then stages the new binaries and images on every host, and saves a verified etcd
-snapshot on this machine (see "ha-install backup"). Each master keeps a copy of its
-/etc/kubernetes.
+snapshot on the masters, which it fetches at the end (see "ha-install backup"). Each
+master keeps a copy of its /etc/kubernetes.
 
 Each master leaves the balancers, and its clients and etcd leadership move to the
 others. All its components are then upgraded together. The next master starts once

@@ -11,8 +11,9 @@ import (
 )
 
 const createHelp = `create takes a snapshot over SSH from a healthy follower, or from the leader if
-no follower is healthy. If the member fails meanwhile, create tries another.
-It then verifies the snapshot:
+no follower is healthy. That master saves it to its own disk, sends it compressed,
+and deletes it. A master without the space streams it from etcd instead. If the
+member fails meanwhile, create tries another. It then verifies the snapshot:
 
   - the SHA-256 of the file on disk matches the one that etcd sent
   - the database opens and can be read to the end
@@ -25,7 +26,8 @@ The CA set and the encryption-at-rest key are encrypted with age, for
 spec.backup.recipients or for the recipients or passphrase given by flags. If
 there are none, create omits the keys and warns you.
 
-create takes no lock. It writes nothing on the hosts except requested copies.
+create takes no lock. It leaves nothing on the hosts except requested copies. If it
+is killed, the same command within 15 minutes continues the transfer.
 
 ` + copiesHelp + `
 

@@ -69,11 +69,23 @@ func (f *EncryptionFlags) Seal(cluster *inventory.Cluster) (backup.Seal, error) 
 // SnapshotFlags configure the backup that a verb takes before its first change.
 type SnapshotFlags struct {
 	directory  string
+	leave      bool
 	encryption EncryptionFlags
+}
+
+// AddLeaveFlag adds --leave-backup-on-masters.
+func AddLeaveFlag(c *cobra.Command, into *bool) {
+	c.Flags().BoolVar(into, "leave-backup-on-masters", false, "leave the backup taken before the change on the masters, instead of fetching it at the end")
 }
 
 // Add adds the flags to c.
 func (f *SnapshotFlags) Add(c *cobra.Command) {
+	AddLeaveFlag(c, &f.leave)
+	f.AddLocal(c)
+}
+
+// AddLocal is Add for a verb whose backup must reach this machine first.
+func (f *SnapshotFlags) AddLocal(c *cobra.Command) {
 	c.Flags().StringVar(&f.directory, "backup-directory", "", `directory for the backup taken before the change (default "backups" beside the inventory)`)
 	_ = c.MarkFlagDirname("backup-directory") // cannot fail: the flag exists
 	f.encryption.Add(c)
@@ -81,7 +93,7 @@ func (f *SnapshotFlags) Add(c *cobra.Command) {
 
 // Options resolves the flags without contacting a host.
 func (f *SnapshotFlags) Options(cluster *inventory.Cluster, base string) (o snapshot.Options, err error) {
-	o.Directory = BackupDirectory(base, f.directory)
+	o.Directory, o.LeaveOnMasters = BackupDirectory(base, f.directory), f.leave
 	o.Seal, err = f.encryption.Seal(cluster)
 	return o, err
 }

@@ -124,7 +124,7 @@ func (a *adoption) ready() phase.Phase {
 }
 
 func (a *adoption) takeBackup() phase.Phase {
-	return keep.Backup(a.Session, a.backup, func(context.Context) (bool, error) { return len(a.unmarked(inventory.RoleControlPlane)) == 0, nil })
+	return keep.Backup(a.Session, a.backup, "adopt", func(context.Context) (bool, error) { return len(a.unmarked(inventory.RoleControlPlane)) == 0, nil })
 }
 
 func (a *adoption) copyKubernetesDir(ih inventory.Host) phase.Phase {

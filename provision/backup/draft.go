@@ -185,6 +185,11 @@ func (d *Draft) WriteSnapshot(ctx context.Context, r io.Reader, agreed *quorum.H
 	if err := sameBytes(ctx, f.Path(), info); err != nil {
 		return Snapshot{}, localError(d.store.dir, err)
 	}
+	return keepInspected(ctx, f, info, agreed)
+}
+
+// keepInspected gives a snapshot whose checksum is right its name, if its database is intact and has the voters' hash.
+func keepInspected(ctx context.Context, f *File, info etcd.SnapshotInfo, agreed *quorum.Hash) (_ Snapshot, err error) {
 	s := Snapshot{Bytes: info.Size, SHA256: info.SHA256}
 	var sum *uint32
 	if s.Contents, sum, err = Inspect(ctx, f.Path(), agreed); err != nil {

@@ -16,15 +16,22 @@ const KubeadmConfigKey = "/configmaps/kube-system/kubeadm-config"
 // It returns the expected one if the snapshot has a cluster there, or has none. Run Verify first.
 func StoragePrefix(file, expected string) (string, error) {
 	found, err := Records(file, func(key string) bool { return strings.HasSuffix(key, KubeadmConfigKey) })
+	return PrefixIn(found, expected), err
+}
+
+// PrefixIn is StoragePrefix for some records of a snapshot, which must include those that end with KubeadmConfigKey.
+func PrefixIn(records map[string][]byte, expected string) string {
 	expected = CleanPrefix(expected)
 	var prefixes []string
-	for key := range found {
-		prefixes = append(prefixes, strings.TrimSuffix(key, KubeadmConfigKey))
+	for key := range records {
+		if prefix, found := strings.CutSuffix(key, KubeadmConfigKey); found {
+			prefixes = append(prefixes, prefix)
+		}
 	}
 	if len(prefixes) == 0 || slices.Contains(prefixes, expected) {
-		return expected, err
+		return expected
 	}
-	return slices.Min(prefixes), err
+	return slices.Min(prefixes)
 }
 
 // CleanPrefix spells a value of --etcd-prefix as the keys do.

@@ -130,11 +130,7 @@ func (r *Report) damage(kind DamageKind, format string, args ...any) {
 // It returns an error only when ctx ends.
 func (r *Report) check(ctx context.Context, dir string, m Manifest, want Expected) error {
 	if r.Manifest != nil {
-		if want.Cluster != "" && m.Cluster != want.Cluster {
-			r.damage(OtherCluster, "it belongs to cluster %s, not %s", m.Cluster, want.Cluster)
-		} else if want.CASHA256 != "" && m.CASHA256 != "" && m.CASHA256 != want.CASHA256 && !slices.Contains(want.FormerCAs, m.CASHA256) {
-			r.damage(OtherCluster, "it belongs to another cluster named %s: its CA set is %.12s, the hosts' is %.12s", m.Cluster, m.CASHA256, want.CASHA256)
-		}
+		r.checkCluster(m, want)
 	}
 	c, err := r.checkSnapshot(ctx, filepath.Join(dir, SnapshotFile), m)
 	if err != nil {
@@ -146,6 +142,14 @@ func (r *Report) check(ctx context.Context, dir string, m Manifest, want Expecte
 	}
 	r.checkArchive(filepath.Join(dir, KeysFile), m, want.Openers)
 	return ctx.Err()
+}
+
+func (r *Report) checkCluster(m Manifest, want Expected) {
+	if want.Cluster != "" && m.Cluster != want.Cluster {
+		r.damage(OtherCluster, "it belongs to cluster %s, not %s", m.Cluster, want.Cluster)
+	} else if want.CASHA256 != "" && m.CASHA256 != "" && m.CASHA256 != want.CASHA256 && !slices.Contains(want.FormerCAs, m.CASHA256) {
+		r.damage(OtherCluster, "it belongs to another cluster named %s: its CA set is %.12s, the hosts' is %.12s", m.Cluster, m.CASHA256, want.CASHA256)
+	}
 }
 
 // checkSnapshot returns what is in the snapshot; nil when it cannot be known.

@@ -2,17 +2,14 @@ package etcddata
 
 import (
 	"context"
-	"errors"
 	"fmt"
-	"io"
-	"io/fs"
-	"os"
 	"strconv"
 
 	"github.com/ha-install/ha-install/inventory"
 	"github.com/ha-install/ha-install/provision/controlplane"
-	"github.com/ha-install/ha-install/provision/host"
 	"github.com/ha-install/ha-install/provision/hostfiles"
+	"github.com/ha-install/ha-install/provision/internal/ferry"
+	"github.com/ha-install/ha-install/provision/kubehost"
 	"github.com/ha-install/ha-install/provision/layout"
 	"github.com/ha-install/ha-install/provision/phase"
 	"github.com/ha-install/ha-install/provision/state"
@@ -76,48 +73,6 @@ rm -rf -- "restore-$1"
 sync -f .
 `
 
-// Push sends the snapshot to a master.
-func (r *Rebuild) Push(ih inventory.Host) phase.Phase {
-	h := r.On(ih.Name)
-	file := host.File{Path: r.Source.hostPath(), Mode: 0o600, Sum: r.Source.Sum, Size: r.Source.Size, Secret: true}
-	return phase.Phase{
-		Name: "push", Host: ih.Name,
-		Done: func(ctx context.Context) (bool, error) {
-			if r.HasNewData(ih) || r.Seen[ih.Name].Unpacked == r.Note.Token {
-				return true, nil
-			}
-			there, err := h.Stat(ctx, file.Path)
-			return file.Sum != "" && there[file.Path].Sum == file.Sum, err // a snapshot not yet taken has no checksum
-		},
-		Do: func(ctx context.Context) error {
-			file := file
-			file.Open = func() (io.ReadCloser, error) { return r.openSnapshot(ctx) }
-			_, err := h.Upload(ctx, file)
-			return err
-		},
-		Explain: phase.Explains(phase.Change{
-			Kind: phase.ChangeFile, Name: file.Path, Mode: "0600", Bytes: file.Size,
-			Withheld: phase.WithheldSecret,
-		}),
-	}
-}
-
-// openSnapshot opens the local snapshot. If it is missing, the run was started on
-// another machine, and the snapshot is read from a master.
-func (r *Rebuild) openSnapshot(ctx context.Context) (io.ReadCloser, error) {
-	f, err := os.Open(r.Source.File)
-	if !errors.Is(err, fs.ErrNotExist) {
-		return f, err
-	}
-	for _, ih := range r.Cluster.ControlPlanes() {
-		if !r.Seen[ih.Name].Pushed {
-			continue
-		}
-		return host.Open(ctx, r.On(ih.Name), r.Source.hostPath())
-	}
-	return nil, err
-}
-
 // Unpack builds the new member's data beside the current data.
 func (r *Rebuild) Unpack(ih inventory.Host) phase.Phase {
 	return phase.Phase{
@@ -126,8 +81,12 @@ func (r *Rebuild) Unpack(ih inventory.Host) phase.Phase {
 			return r.HasNewData(ih) || r.Seen[ih.Name].Unpacked == r.Note.Token, nil
 		},
 		Do: func(ctx context.Context) error {
-			return r.runDetached(ctx, ih, "restore-unpack", UnpackScript, r.Source.hostPath(),
-				r.Note.Token, ih.Name, r.Note.Cluster, layout.PeerURL(ih), strconv.FormatInt(r.Note.Bump, 10))
+			// etcdutl reads the data twice: to copy it, and to compare the copy's checksum.
+			work := ferry.Work{What: "etcdutl on " + ih.Name + " unpacks the snapshot", Files: kubehost.EtcdDir + "/restore-", Bytes: 2 * r.Source.Size}
+			return work.Follow(ctx, r.On(ih.Name), func(ctx context.Context) error {
+				return r.runDetached(ctx, ih, "restore-unpack", UnpackScript, r.Source.hostPath(),
+					r.Note.Token, ih.Name, r.Note.Cluster, layout.PeerURL(ih), strconv.FormatInt(r.Note.Bump, 10))
+			})
 		},
 		Gate: []phase.Check{r.FactsCheck(ih, "the new data of "+ih.Name, func(f state.RestoreFacts) error {
 			if f.Token != r.Note.Token && f.Unpacked != r.Note.Token {

@@ -2,21 +2,54 @@ package etcddata
 
 import (
 	"context"
+	"maps"
 	"path/filepath"
 	"time"
 
 	"github.com/ha-install/ha-install/provision/backup"
 	"github.com/ha-install/ha-install/provision/hostfiles"
+	"github.com/ha-install/ha-install/provision/internal/diskspace"
+	"github.com/ha-install/ha-install/provision/internal/onmasters"
 	"github.com/ha-install/ha-install/provision/quorum"
+	"github.com/ha-install/ha-install/provision/session"
 	"github.com/ha-install/ha-install/provision/state"
 )
 
 // Source is the snapshot from which the new members are built.
 type Source struct {
-	Dir, File string // on this machine
+	Dir, File string // on this machine; for a backup on a master, File is empty and Dir may be a URL
 	Sum       string // SHA-256 of the whole file, in hex
 	Size      int64  // of the whole file, in bytes
 	Manifest  backup.Manifest
+	// Holders are the masters that may have a copy; nil means those of the rebuild.
+	Holders  *session.Session
+	onMaster *onmasters.Verified
+}
+
+// SourceOnMaster returns the snapshot of a backup that a master has verified. dir names it in notes and messages.
+func SourceOnMaster(v *onmasters.Verified, dir string) Source {
+	return Source{Dir: dir, Sum: v.Sum, Size: v.Manifest.Snapshot.Bytes, Manifest: v.Manifest, onMaster: v}
+}
+
+// LiesOn reports whether the backup was verified on that master.
+func (s Source) LiesOn(master string) bool { return s.onMaster != nil && s.onMaster.Host == master }
+
+// Records returns the wanted records of the snapshot. Of one on a master, it has only those of ferry.Inspection.
+func (s Source) Records(wanted func(key string) bool) (map[string][]byte, error) {
+	if s.onMaster == nil {
+		return backup.Records(s.File, wanted)
+	}
+	records := maps.Clone(s.onMaster.Records)
+	maps.DeleteFunc(records, func(key string, _ []byte) bool { return !wanted(key) })
+	return records, nil
+}
+
+// KeysFile returns the path of the backup's encrypted keys on this machine.
+func (s Source) KeysFile() string {
+	if s.onMaster != nil {
+		return s.onMaster.Keys
+	}
+	return filepath.Join(s.Dir, backup.KeysFile)
 }
 
 // VerifiedSource verifies a whole backup and returns its snapshot, without touching a host. A
@@ -79,4 +112,4 @@ func SourceOfNote(n state.RestoreNote) Source {
 
 // DiskSlack is the space needed beyond the snapshot and its unpacked copy, in bytes.
 // etcd allocates its log 64 MB at a time.
-const DiskSlack = 192 << 20
+const DiskSlack = diskspace.Slack

@@ -98,7 +98,7 @@ func requireZonesMayFail(v quorum.Verdict, d quorum.Decision, zoneOf map[string]
 
 // snapshot takes a backup before the member is removed.
 func (r *removal) snapshot() phase.Phase {
-	return keep.Backup(r.current.Session, r.Backup, func(context.Context) (bool, error) { return r.member.ID == 0, nil })
+	return keep.Backup(r.current.Session, r.Backup, "remove "+r.Host, func(context.Context) (bool, error) { return r.member.ID == 0, nil })
 }
 
 // canDrain reports whether the host's pods can be evicted. A stopped kubelet cannot terminate

@@ -62,7 +62,7 @@ func (r *replacement) nothingLeft() bool {
 
 // snapshot takes a backup before the first change.
 func (r *replacement) snapshot() phase.Phase {
-	return keep.Backup(r.remaining.Session, r.Backup, r.membersRemoved)
+	return keep.Backup(r.remaining.Session, r.Backup, "replace "+strings.Join(inventory.HostNames(r.Lost), ","), r.membersRemoved)
 }
 
 // recordStart records the replacement in the cluster.

@@ -6,7 +6,7 @@ import (
 
 	"github.com/ha-install/ha-install/inventory"
 	"github.com/ha-install/ha-install/provision/host"
-	"github.com/ha-install/ha-install/provision/node/internal/spread"
+	"github.com/ha-install/ha-install/provision/internal/spread"
 	"github.com/ha-install/ha-install/provision/phase"
 )
 

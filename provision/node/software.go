@@ -13,7 +13,7 @@ import (
 	"github.com/ha-install/ha-install/provision/host"
 	"github.com/ha-install/ha-install/provision/hostfiles"
 	"github.com/ha-install/ha-install/provision/hostpkg"
-	"github.com/ha-install/ha-install/provision/node/internal/spread"
+	"github.com/ha-install/ha-install/provision/internal/spread"
 	"github.com/ha-install/ha-install/provision/phase"
 )
 

@@ -117,7 +117,7 @@ func (c *wholeCluster) shutDown(ctx context.Context) (stages []phase.Stage, _ er
 	}
 	masters, resumes := c.Cluster.ControlPlanes(), c.Admission().Has(gatekeeper.Shutdown)
 	if !resumes {
-		stages = []phase.Stage{phase.Chain(c.ready(), keep.Backup(c.Session, c.Backup, nil))}
+		stages = []phase.Stage{phase.Chain(c.ready(), keep.BackupOnMasters(c.Session, c.Backup, "shutdown", nil))}
 	}
 	if _, err := c.AnyAPI(ctx); err == nil || !resumes { // else an earlier run has got past the pods
 		stages = append(stages, phase.Chain(c.recordShutdown(), c.drainer.CordonAll(), c.drainer.StopPodsWithVolumes()))
@@ -131,6 +131,7 @@ func (c *wholeCluster) shutDown(ctx context.Context) (stages []phase.Stage, _ er
 		phase.InParallel(butBastions(c.Cluster.Workers()), c.powerOffWorker),
 		phase.InParallel(masters, func(ih inventory.Host) phase.Phase { return c.stop("stop-api", ih, "") }),
 		phase.InParallel(masters, func(ih inventory.Host) phase.Phase { return c.stop("stop-etcd", ih, layout.EtcdArgument(ih)) }),
+		phase.One(snapshot.Fetch(c.Session, c.Backup)), // all data is safe by now, if the power fails
 		phase.InParallel(butBastions(inventory.DedicatedBalancers(c.Cluster.Spec.Hosts)), c.powerOff),
 		phase.InParallel(butBastions(masters), c.powerOff),
 	)

@@ -68,7 +68,7 @@ func (rc *recovery) canFinish() bool {
 			return true
 		}
 	}
-	return false
+	return rc.backups.onAMaster(rc.note.Manifest)
 }
 
 // oldClusterHasQuorum reports whether the cluster from before the interrupted run has

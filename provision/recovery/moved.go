@@ -11,6 +11,7 @@ import (
 	"github.com/ha-install/ha-install/provision/failure"
 	"github.com/ha-install/ha-install/provision/phase"
 	"github.com/ha-install/ha-install/provision/session"
+	"github.com/ha-install/ha-install/provision/snapshot"
 )
 
 // AtNewAddresses is the part of a change of addresses that rebuilds etcd, or resumes that. Begin refuses while
@@ -27,6 +28,7 @@ func AtNewAddresses(s *session.Session, o Options, voters int) (session.Job, err
 	var planned []phase.Stage
 	return session.Job{
 		Begin: func(ctx context.Context) (err error) {
+			snapshot.FetchAtEnd(rc.Session, o.Backup)
 			planned, err = rc.checkMove(ctx)
 			return err
 		},

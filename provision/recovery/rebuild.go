@@ -10,6 +10,7 @@ import (
 	"github.com/ha-install/ha-install/inventory"
 	"github.com/ha-install/ha-install/provision/backup"
 	"github.com/ha-install/ha-install/provision/etcddata"
+	"github.com/ha-install/ha-install/provision/internal/onmasters"
 	"github.com/ha-install/ha-install/provision/internal/spare"
 	"github.com/ha-install/ha-install/provision/node"
 	"github.com/ha-install/ha-install/provision/phase"
@@ -20,9 +21,9 @@ import (
 
 // rebuild rebuilds the cluster from one snapshot on the remaining masters.
 func (rc *recovery) rebuild(ctx context.Context, run *phase.Runner) error {
-	from := rc.facts.backup
+	var survivor snapshot.Kept
 	if rc.way == WaySurvivor {
-		if err := run.Run(ctx, []phase.Stage{phase.One(rc.snapshotSurvivor(&from))}); err != nil {
+		if err := run.Run(ctx, []phase.Stage{phase.One(rc.snapshotSurvivor(&survivor))}); err != nil {
 			return err
 		}
 	}
@@ -31,7 +32,7 @@ func (rc *recovery) rebuild(ctx context.Context, run *phase.Runner) error {
 			return err
 		}
 	}
-	r, err := rc.prepareRestore(ctx, from)
+	r, err := rc.prepareRestore(ctx, survivor)
 	if err != nil {
 		return err
 	}
@@ -60,19 +61,25 @@ func (rc *recovery) participates(ih inventory.Host) bool {
 	return m.MissingFile == "" && m.Marker.CASHA256 != "" && rc.sick[ih.Name] == nil
 }
 
-// prepareRestore returns a restore for the remaining masters.
-func (rc *recovery) prepareRestore(ctx context.Context, from string) (*restore.InPlace, error) {
-	o := restore.Options{From: from, Expected: rc.Expected, Again: true, Backup: rc.Backup}
+// prepareRestore returns a restore for the remaining masters. survivor counts only for WaySurvivor.
+func (rc *recovery) prepareRestore(ctx context.Context, survivor snapshot.Kept) (_ *restore.InPlace, err error) {
 	rc.balancerFacts, _ = backends{rc.Kit, rc.fullInventory}.readFacts(ctx) // they only decide an order
 	rc.sickBalancers = spare.SickBalancers(ctx, rc.Session, backends{rc.Kit, rc.fullInventory}.balancers())
-	if rc.way == WayFinish {
-		return rc.restoreFromSource(etcddata.SourceOfNote(*rc.note), o), nil
+	var source etcddata.Source
+	switch {
+	case rc.way == WayFinish:
+		source = etcddata.SourceOfNote(*rc.note)
+	case rc.way == WayBackup:
+		source = *rc.backups.verified
+	case survivor.OnMaster != nil:
+		source = etcddata.SourceOnMaster(survivor.OnMaster, survivor.Path)
+	default:
+		if source, err = etcddata.VerifiedSource(ctx, survivor.Path, rc.Expected, rc.Cluster.Metadata.Name); err != nil {
+			return nil, err
+		}
 	}
-	source, err := etcddata.VerifiedSource(ctx, o.From, o.Expected, rc.Cluster.Metadata.Name)
-	if err != nil {
-		return nil, err
-	}
-	return rc.restoreFromSource(source, o), nil
+	source.Holders = rc.Session // a master that takes no part may have it too
+	return rc.restoreFromSource(source, restore.Options{From: source.Dir, Expected: rc.Expected, Again: true, Backup: rc.Backup}), nil
 }
 
 func (rc *recovery) restoreFromSource(source etcddata.Source, o restore.Options) *restore.InPlace {
@@ -93,24 +100,18 @@ func (rc *recovery) restoreFromSource(source etcddata.Source, o restore.Options)
 	return r
 }
 
-// snapshotSurvivor takes the snapshot of the most advanced survivor.
-func (rc *recovery) snapshotSurvivor(into *string) phase.Phase {
-	return phase.Phase{Name: "survivor", Do: func(ctx context.Context) error {
-		var b snapshot.Result
-		var err error
-		if d := rc.bestOfflineSnapshot(); d != nil {
-			b, err = rc.backupFromOffline(ctx, *d)
-		} else {
-			b, err = snapshot.TakeInPhase(ctx, rc.Session, rc.Backup.BeforeRepair())
-		}
-		*into = b.Path
+// snapshotSurvivor takes the snapshot of the most advanced survivor, which keeps it.
+func (rc *recovery) snapshotSurvivor(into *snapshot.Kept) phase.Phase {
+	return phase.Phase{Name: "survivor", Do: func(ctx context.Context) (err error) {
+		change := onmasters.Change{Name: "recover from a survivor", Rebuilds: true, NoQuorum: !rc.facts.full}
+		*into, err = snapshot.BeforeChange(ctx, rc.Session, rc.Backup.BeforeRepair(), change, rc.offlineSource())
 		if err != nil && ctx.Err() == nil {
 			return fmt.Errorf("%w\n%s", phase.Join(append(rc.offlineErrs, err)...), rc.noSurvivorAdvice())
 		}
 		return err
 	}, Explain: phase.Explains(phase.Change{
 		Kind: phase.ChangeRun, Name: "snapshot",
-		Text: "of the most advanced member, to " + rc.Backup.Directory,
+		Text: "of the most advanced member, to " + rc.Backup.Place(),
 	})}
 }
 
@@ -125,11 +126,8 @@ func (rc *recovery) noSurvivorAdvice() string {
 // predictRestore returns the restore to plan. If the snapshot does not exist yet, it uses the
 // status of the source member instead.
 func (rc *recovery) predictRestore(ctx context.Context) (*restore.InPlace, error) {
-	switch rc.way {
-	case WayBackup:
-		return rc.prepareRestore(ctx, rc.facts.backup)
-	case WayFinish:
-		return rc.prepareRestore(ctx, "")
+	if rc.way != WaySurvivor {
+		return rc.prepareRestore(ctx, snapshot.Kept{})
 	}
 	m := backup.Manifest{Cluster: rc.Cluster.Metadata.Name, Time: time.Now()}
 	for _, seen := range rc.seen { // fallback if the source member reports no version

@@ -16,6 +16,7 @@ import (
 	"github.com/ha-install/ha-install/provision/node"
 	"github.com/ha-install/ha-install/provision/phase"
 	"github.com/ha-install/ha-install/provision/session"
+	"github.com/ha-install/ha-install/provision/snapshot"
 	"github.com/ha-install/ha-install/provision/state"
 	"github.com/ha-install/ha-install/provision/status"
 )
@@ -65,6 +66,7 @@ func notWorker(ih inventory.Host) bool { return ih.Role != inventory.RoleWorker 
 
 // begin refuses while a master that was stopped on purpose could simply return.
 func (rc *recovery) begin(ctx context.Context) error {
+	snapshot.FetchAtEnd(rc.Session, rc.Backup)
 	found := rc.Admission()
 	for _, ih := range rc.Cluster.ControlPlanes() {
 		if a, out := found.AbsenceOf(ih.Name); out && !a.Runs && found.Note == nil {
@@ -93,6 +95,9 @@ func (rc *recovery) assess(ctx context.Context) (err error) {
 	}
 	rc.full = rc.isFull(ctx)
 	rc.findSick(ctx)
+	if err := rc.findBackups(ctx); err != nil {
+		return err
+	}
 	rc.facts = rc.gather()
 	away := inventory.NotIn(rc.Cluster, rc.fullInventory.Spec.Hosts)
 	if err := status.RequireEtcdAccess(ctx, rc.Session, rc.verdict, rc.reusableMasters(), away); err != nil {
@@ -105,14 +110,11 @@ func (rc *recovery) assess(ctx context.Context) (err error) {
 		return err
 	}
 	rc.findDeposed(ctx)
-	if err := rc.bestBackup(ctx); err != nil {
-		return err
-	}
 	chosen := rc.Way
 	if rc.moved && chosen == WayNone && !rc.facts.interrupted && !rc.facts.quorum {
 		chosen = WaySurvivor
 	}
-	if rc.way, rc.why, err = rc.facts.choose(chosen); err != nil {
+	if err := rc.chooseWay(ctx, chosen); err != nil {
 		return err
 	}
 	return rc.checkLost(ctx)
@@ -222,11 +224,10 @@ func (rc *recovery) preview(ctx context.Context) ([]phase.Stage, error) {
 			return nil, err
 		}
 		if rc.way == WaySurvivor {
-			var path string
 			stages = slices.Concat(
 				rc.restartUnresponsive(),
 				rc.takeOfflineSnapshots(),
-				[]phase.Stage{phase.One(rc.snapshotSurvivor(&path))},
+				[]phase.Stage{phase.One(rc.snapshotSurvivor(new(snapshot.Kept)))},
 				rc.removeOfflineSnapshots(),
 			)
 		}

@@ -50,6 +50,7 @@ type recovery struct {
 	full                bool               // etcd has quorum but rejects writes (NOSPACE)
 	note                *state.RestoreNote // of the interrupted or latest recovery; nil if none
 	best                backup.Manifest    // of facts.backup
+	backups             backups
 	// moved means that the masters' files have other addresses than their members, so the old data cannot run again.
 	moved bool
 	// voters is the size of a moved cluster that may lose no acknowledged write, or 0.

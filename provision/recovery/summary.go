@@ -4,12 +4,15 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 
 	"github.com/ha-install/ha-install/inventory"
 	"github.com/ha-install/ha-install/provision/etcddata"
 	"github.com/ha-install/ha-install/provision/phase"
+	"github.com/ha-install/ha-install/provision/snapshot"
+	"github.com/ha-install/ha-install/provision/units"
 )
 
 // summary describes the observed state, the chosen way and the expected data loss.
@@ -19,9 +22,13 @@ func (rc *recovery) summary() string {
 		fmt.Fprintf(&b, "%-9s%s\n", m.name, m)
 	}
 	if rc.facts.backup != "" {
-		fmt.Fprintf(&b, "backup   %s: revision %d, of %s\n", rc.facts.backup, rc.best.Snapshot.Revision, rc.best.Time.UTC().Format(time.DateTime+"Z"))
+		fmt.Fprintf(&b, "backup   %s: revision %d, of %s", rc.facts.backup, rc.best.Snapshot.Revision, rc.best.Time.UTC().Format(time.DateTime+"Z"))
+		if rc.backups.verified == nil {
+			b.WriteString("; not verified, because this way does not use it")
+		}
+		b.WriteString("\n")
 	} else {
-		fmt.Fprintf(&b, "backup   none intact in %s\n", rc.Backup.Directory)
+		fmt.Fprintf(&b, "backup   none intact in %s or on the masters\n", rc.Backup.Directory)
 	}
 	fmt.Fprintf(&b, "way      %s: %s", cmp.Or(string(rc.way), "none"), rc.why)
 	switch rc.way {
@@ -32,6 +39,12 @@ func (rc *recovery) summary() string {
 		}
 	case WayBackup:
 		fmt.Fprintf(&b, "\nlost     %s", etcddata.LossOf(rc.best, rc.verdict, time.Now()))
+	}
+	if rc.way == WaySurvivor || rc.way == WayBackup {
+		b.WriteString(rc.cost())
+	}
+	for _, w := range rc.backups.unreadable {
+		b.WriteString("\nwarning  " + w)
 	}
 	if away := inventory.HostNames(rc.unreachableHosts()); len(away) > 0 && rc.excludesUnreachable() {
 		fmt.Fprintf(&b, "\nwarning  %s cannot be reached. If they are only off, power them on instead: then no data is lost.", strings.Join(away, ", "))
@@ -52,6 +65,34 @@ func (rc *recovery) summary() string {
 		fmt.Fprintf(&b, "\nneeds    --lost %s: confirms that they are off and will stay off", strings.Join(inventory.HostNames(rc.unreachableHosts()), ","))
 	}
 	return b.String()
+}
+
+// cost says how much crosses the operator's link, and how long the API stays down.
+func (rc *recovery) cost() string {
+	current := snapshot.Size(rc.verdict) // 0 if no member answers
+	for _, d := range rc.offline {
+		current = max(current, d.size)
+	}
+	size, link, transfer := current, "no data crosses it before the API is back", ""
+	if rc.way == WayBackup {
+		size = rc.best.Snapshot.Bytes
+	}
+	if rc.way == WayBackup && !rc.backups.onAMaster(rc.best) {
+		link, transfer = "this machine sends up to "+units.Bytes(size)+" to one master, compressed", ", after that upload"
+	} else if len(slices.DeleteFunc(rc.Cluster.ControlPlanes(), func(ih inventory.Host) bool { return !rc.participates(ih) })) > 1 {
+		transfer = ", once the masters have passed the snapshot on"
+	}
+	switch {
+	case rc.Backup.LeaveOnMasters:
+	case current > 0:
+		link += "; afterwards this machine fetches up to " + units.Bytes(current) + ", compressed"
+	case rc.way == WaySurvivor:
+		link += "; afterwards this machine fetches the survivor's snapshot, compressed"
+	}
+	if size == 0 {
+		return "\nlink     " + link + "\noutage   unknown until the survivor's data has been read"
+	}
+	return "\nlink     " + link + "\noutage   the API is back in " + etcddata.Outage(size, true) + transfer
 }
 
 // summaryData is the machine-readable summary.

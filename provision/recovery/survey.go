@@ -1,16 +1,13 @@
 package recovery
 
 import (
-	"cmp"
 	"context"
 	"slices"
 
 	"github.com/ha-install/ha-install/inventory"
-	"github.com/ha-install/ha-install/provision/backup"
 	"github.com/ha-install/ha-install/provision/etcd"
 	"github.com/ha-install/ha-install/provision/layout"
 	"github.com/ha-install/ha-install/provision/quorum"
-	"github.com/ha-install/ha-install/provision/snapshot"
 )
 
 // gather collects the facts about each master.
@@ -77,37 +74,6 @@ func (rc *recovery) isFull(ctx context.Context) bool {
 		return false
 	}
 	return rc.Etcd.ProbeSettled(ctx, etcd.Options{ReadOnly: true, NoSpace: true}).State.HasQuorum()
-}
-
-// bestBackup selects the intact backup with the highest revision. Each restore raises
-// revisions above all earlier ones. A newer backup may hold less, if its member was
-// lagging.
-func (rc *recovery) bestBackup(ctx context.Context) error {
-	all, err := backup.In(rc.Backup.Directory, rc.Cluster.Metadata.Name).List()
-	if err != nil {
-		return err
-	}
-	slices.SortStableFunc(all, func(a, b backup.Entry) int {
-		return cmp.Compare(b.Manifest.Snapshot.Revision, a.Manifest.Snapshot.Revision)
-	})
-	want := rc.Expected
-	want.Cluster, want.CASHA256 = rc.Cluster.Metadata.Name, snapshot.CAFingerprint(ctx, rc.Session)
-	want.FormerCAs = snapshot.FormerCAs(ctx, rc.Session)
-	for _, e := range all {
-		if e.Err != nil {
-			continue
-		}
-		r, err := backup.Verify(ctx, e.Path, want)
-		if err != nil {
-			return err
-		}
-		if r.Whole {
-			rc.best = *r.Manifest
-			rc.facts.backup, rc.facts.backupRevision, rc.facts.backupCluster = e.Path, rc.best.Snapshot.Revision, rc.best.ClusterID
-			return nil
-		}
-	}
-	return nil
 }
 
 // reusableMasters returns the masters whose data and files the recovery can reuse. The others

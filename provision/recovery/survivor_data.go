@@ -6,15 +6,15 @@ import (
 	_ "embed"
 	"encoding/json"
 	"fmt"
-	"io"
 	"slices"
 	"strconv"
+	"time"
 
 	"github.com/ha-install/ha-install/inventory"
 	"github.com/ha-install/ha-install/provision/controlplane"
 	"github.com/ha-install/ha-install/provision/etcddata"
 	"github.com/ha-install/ha-install/provision/failure"
-	"github.com/ha-install/ha-install/provision/host"
+	"github.com/ha-install/ha-install/provision/internal/ferry"
 	"github.com/ha-install/ha-install/provision/internal/steps"
 	"github.com/ha-install/ha-install/provision/kubehost"
 	"github.com/ha-install/ha-install/provision/layout"
@@ -32,6 +32,8 @@ const (
 	offlineDir          = kubehost.EtcdDir + "/survivor"
 	offlineSnapshotFile = offlineDir + "/snapshot.db"
 	offlineStatusFile   = offlineDir + "/status.json"
+	// offlinePatience outlasts the script's own wait for the copy to start, which is not measured.
+	offlinePatience = 30 * time.Minute
 )
 
 //go:embed program_from_image.sh
@@ -42,7 +44,8 @@ var programFromImage string
 //
 // The copy runs the binary of the running etcd, or else that of its image.
 // It listens on sockets in a root-only directory, so no API server or member can reach it.
-// Its quota is off, or replaying the log could raise an alarm in the snapshot.
+// Its quota is off, or replaying the log could raise an alarm in the snapshot. It may take any time to
+// start, as long as it reads from the disk or computes for a tenth of the time.
 //
 // etcd persists a commit index with the next entry. After a power cut, the last
 // acknowledged writes look uncommitted and would be dropped. So the script marks the
@@ -71,10 +74,12 @@ stop_etcd "$1"
 if [ -n "$(processes etcd "$1")" ]; then echo "its etcd does not end" >&2; exit 1; fi
 ask() { etcdctl --endpoints unix://client.sock:0 "$@"; }
 given() {
-	most=$(($(date +%s) + 600))
+	most=$(($(date +%s) + 600)) worked=0
 	while [ -e "/proc/$copy/exe" ] && [ "$(date +%s)" -lt "$most" ]; do
+		now=$(awk '{ print int($12 / 1000) + int(($14 + $15) / 6000) }' "/proc/$copy/stat" 2>/dev/null) || now=$worked
+		if [ "$now" != "$worked" ]; then most=$(($(date +%s) + 600)) worked=$now; fi
 		if ask --command-timeout 2s get nothing >/dev/null 2>&1; then
-			ask endpoint status -w json >status.json && ask --command-timeout 30m snapshot save snapshot.db >>log 2>&1
+			ask endpoint status -w json >status.json && ask snapshot save snapshot.db >>log 2>&1
 			return
 		fi
 		sleep 0.1
@@ -177,7 +182,11 @@ func (rc *recovery) takeOfflineSnapshot(ctx context.Context, ih inventory.Host) 
 	if rc.voters > 0 {
 		argv = append(argv, "whole")
 	}
-	if err := kubehost.RunStep(ctx, h, "recover-read", phase.Sayer(ctx), argv...); err != nil {
+	work := ferry.Work{What: ih.Name + " reads a copy of its data", Files: offlineDir, Patience: offlinePatience}
+	err := work.Follow(ctx, h, func(ctx context.Context) error {
+		return kubehost.RunStep(ctx, h, "recover-read", phase.Sayer(ctx), argv...)
+	})
+	if err != nil {
 		return offlineSnapshot{}, err
 	}
 	text, err := h.ReadFile(ctx, offlineStatusFile)
@@ -210,22 +219,24 @@ func (rc *recovery) bestOfflineSnapshot() *offlineSnapshot {
 	return &most
 }
 
-// backupFromOffline turns an offline snapshot on a host into a backup.
-func (rc *recovery) backupFromOffline(ctx context.Context, d offlineSnapshot) (snapshot.Result, error) {
-	return snapshot.ImportInPhase(ctx, rc.Session, rc.Backup.BeforeRepair(), snapshot.Offline{
-		Host: d.host, Size: d.size, Cluster: d.cluster, Member: d.member, EtcdVersion: d.version,
+// offlineSource returns bestOfflineSnapshot as the source of a backup, or nil.
+func (rc *recovery) offlineSource() *snapshot.Offline {
+	d := rc.bestOfflineSnapshot()
+	if d == nil {
+		return nil
+	}
+	return &snapshot.Offline{
+		Host: d.host, File: offlineSnapshotFile, Size: d.size, Cluster: d.cluster, Member: d.member, EtcdVersion: d.version,
 		Verdict: rc.verdict, Whole: rc.voters > 0,
-		Download: func(ctx context.Context, w io.Writer) error {
-			_, err := rc.On(d.host).Run(ctx, host.Command{Argv: []string{"sh", "-c", FetchScript, "sh", offlineSnapshotFile}, Stdout: w})
-			return err
-		},
-	})
+	}
 }
 
 // FetchScript sends a file.
+//
+// Deprecated: snapshots travel by snapshot.FileScript.
 const FetchScript = `exec cat -- "$1"`
 
-// removeOfflineSnapshots deletes the offline snapshots after the download: the restore
+// removeOfflineSnapshots deletes the offline snapshots once one is a backup: the restore
 // needs the space.
 func (rc *recovery) removeOfflineSnapshots() []phase.Stage {
 	if len(rc.unresponsive()) == 0 {
@@ -235,7 +246,7 @@ func (rc *recovery) removeOfflineSnapshots() []phase.Stage {
 		return phase.Phase{
 			Name: "forget-read", Host: ih.Name,
 			Do:      steps.Run(rc.On(ih.Name), "rm", "-rf", offlineDir),
-			Explain: phase.Explains(phase.Change{Kind: phase.ChangeClean, Name: offlineDir, Text: "the copy's snapshot, which is here by then"}),
+			Explain: phase.Explains(phase.Change{Kind: phase.ChangeClean, Name: offlineDir, Text: "the copy's snapshot, which is in a backup by then"}),
 		}
 	})}
 }

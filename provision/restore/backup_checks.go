@@ -21,6 +21,7 @@ import (
 	"github.com/ha-install/ha-install/provision/host"
 	"github.com/ha-install/ha-install/provision/internal/advice"
 	"github.com/ha-install/ha-install/provision/internal/keyring"
+	"github.com/ha-install/ha-install/provision/internal/onmasters"
 	"github.com/ha-install/ha-install/provision/layout"
 	"github.com/ha-install/ha-install/provision/phase"
 	"github.com/ha-install/ha-install/provision/restore/internal/atrest"
@@ -48,18 +49,15 @@ func (r *InPlace) checkAgainstCluster(ctx context.Context) error {
 		return err
 	}
 	first := r.Cluster.ControlPlanes()[0].Name
-	prefix, err := backup.StoragePrefix(r.Source.File, masters[first].prefix)
-	if err != nil {
-		return err
-	}
-	if prefix != masters[first].prefix {
-		return otherPrefixError(prefix, first, masters[first].prefix)
-	}
-	records, err := backup.Records(r.Source.File, func(key string) bool {
-		return strings.HasPrefix(key, prefix+secretsDir) || strings.HasPrefix(key, prefix+nodesDir)
+	prefix := masters[first].prefix
+	records, err := r.Source.Records(func(key string) bool {
+		return strings.HasPrefix(key, prefix+secretsDir) || strings.HasPrefix(key, prefix+nodesDir) || strings.HasSuffix(key, backup.KubeadmConfigKey)
 	})
 	if err != nil {
 		return err
+	}
+	if found := backup.PrefixIn(records, prefix); found != prefix {
+		return otherPrefixError(found, first, prefix)
 	}
 	inBackup := func(node string) bool { return records[prefix+nodesDir+node] != nil }
 	nodesErr := r.checkUnlisted(ctx, inBackup)
@@ -188,7 +186,7 @@ func (r *InPlace) checkKeys(ctx context.Context, masters map[string]storage, sec
 
 // backupEncryption returns the backup's own encryption file, or nil if it has none that this run can open.
 func (r *InPlace) backupEncryption() []byte {
-	files, _ := backup.OpenKeys(filepath.Join(r.Source.Dir, backup.KeysFile), slices.Concat(r.Openers, r.Expected.Openers))
+	files, _ := backup.OpenKeys(r.Source.KeysFile(), slices.Concat(r.Openers, r.Expected.Openers))
 	return files[templates.EncryptionConfigPath]
 }
 
@@ -202,8 +200,12 @@ func (r *InPlace) otherKeyError(masters []string, why, keyFile string) error {
 		e.Why = "their API servers run without --encryption-provider-config, and would never become ready on the restored data"
 		e.Run = "restore to new hosts, which get the backup's key; or use a backup without encryption"
 	} else if r.Source.Manifest.Keys != nil {
-		e.Run += ". This prints them: " + advice.New("age --decrypt --identity KEY %s | tar -xO %s",
-			filepath.Join(r.Source.Dir, backup.KeysFile), strings.TrimPrefix(templates.EncryptionConfigPath, "/")).String()
+		keys, where := filepath.Join(r.Source.Dir, backup.KeysFile), ""
+		if dir, onMaster := onmasters.DirOf(r.Source.Dir); onMaster {
+			keys, where = path.Join(dir, backup.KeysFile), ", on the master that has the backup"
+		}
+		e.Run += ". This prints them" + where + ": " + advice.New("age --decrypt --identity KEY %s | tar -xO %s",
+			keys, strings.TrimPrefix(templates.EncryptionConfigPath, "/")).String()
 		if len(r.Openers)+len(r.Expected.Openers) == 0 {
 			e.Run = "if ha-install has replaced that key, add --identity or --passphrase-file, so that it comes from the backup. Otherwise, " + e.Run
 		}

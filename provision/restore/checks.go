@@ -8,6 +8,7 @@ import (
 	"github.com/ha-install/ha-install/inventory"
 	"github.com/ha-install/ha-install/provision/etcddata"
 	"github.com/ha-install/ha-install/provision/failure"
+	"github.com/ha-install/ha-install/provision/internal/diskspace"
 	"github.com/ha-install/ha-install/provision/layout"
 	"github.com/ha-install/ha-install/provision/phase"
 	"github.com/ha-install/ha-install/provision/release"
@@ -117,7 +118,11 @@ func checkRestoreSpace(name string, source etcddata.Source, m state.Master, toke
 	if m.Token == token || m.Unpacked == token {
 		return nil
 	}
-	if need := 2*source.Size + etcddata.DiskSlack; m.EtcdFree < need || m.StateFree < source.Size+etcddata.DiskSlack {
+	need, forFile := diskspace.ForRestore(source.Size), diskspace.ForCopy(source.Size)
+	if source.LiesOn(name) || m.Pushed && m.Note.SHA256 == source.Sum { // the file takes no more space
+		need, forFile = diskspace.ForCopy(source.Size), 0
+	}
+	if m.EtcdFree < need || m.StateFree < forFile {
 		return []error{&failure.ConflictError{
 			What: name + " has too little free space for the snapshot",
 			Why:  fmt.Sprintf("%s are free for etcd's data and %s under %s; %s are needed, because the current data is kept", units.Bytes(m.EtcdFree), units.Bytes(m.StateFree), layout.StateDir, units.Bytes(need)),

@@ -44,6 +44,8 @@ type InPlace struct {
 	Lost            []string                     // hosts that the operator declared lost
 	BeforeStop      func(*InPlace) []phase.Stage // stages to run before anything stops; may be nil
 
+	sourceOnMaster bool // a master has the snapshot, so this machine need not send it
+
 	unlisted     unlisted.Nodes // before the restore
 	nodesUnknown bool           // no API server could list them
 	// withFormerKeys are the encryption files of the masters that lack the backup's key.
@@ -56,7 +58,7 @@ type InPlace struct {
 // newInPlace verifies the backup and narrows the session to the reachable hosts.
 func newInPlace(ctx context.Context, s *session.Session, o Options) (*InPlace, error) {
 	o.Expected.CASHA256, o.Expected.FormerCAs = snapshot.CAFingerprint(ctx, s), snapshot.FormerCAs(ctx, s)
-	source, err := etcddata.VerifiedSource(ctx, o.From, o.Expected, s.Cluster.Metadata.Name)
+	source, err := findSource(ctx, s, o)
 	if err != nil {
 		return nil, err
 	}
@@ -170,8 +172,14 @@ func (r *InPlace) summary() string {
 	}
 	fmt.Fprintf(&b, "\nlost     %s", r.Note.Loss)
 	fmt.Fprintf(&b, "\nkept     the current data, beside the new data on each master")
+	var safetyBytes int64
 	if !r.Resumed && snapshot.Possible(r.etcdBefore) {
-		b.WriteString(", and a backup of it on this machine")
+		safetyBytes = snapshot.Size(r.etcdBefore)
+		place := "this machine"
+		if r.Backup.LeaveOnMasters {
+			place = "the masters"
+		}
+		b.WriteString(", and a backup of it on " + place)
 	}
 	for _, w := range slices.Concat(memberWarnings(r.Cluster, m), etcddata.LoweredQuotaWarnings(r.Cluster, r.etcdBefore), r.nodeWarnings()) {
 		b.WriteString("\nwarning  " + w)
@@ -186,7 +194,8 @@ func (r *InPlace) summary() string {
 	if len(r.withFormerKeys) > 0 {
 		b.WriteString("\nkey      the backup's Secrets need a former key, which the API servers will accept again")
 	}
-	fmt.Fprintf(&b, "\noutage   no API server runs on any master during the restore; pods keep running")
+	fmt.Fprintf(&b, "\nlink     %s", r.transfers(safetyBytes))
+	fmt.Fprintf(&b, "\noutage   no API server runs on any master for %s; pods keep running", etcddata.Outage(r.Source.Size, false))
 	return b.String()
 }
 

@@ -28,6 +28,7 @@ import (
 	"github.com/ha-install/ha-install/provision/session"
 	"github.com/ha-install/ha-install/provision/snapshot"
 	"github.com/ha-install/ha-install/provision/state"
+	"github.com/ha-install/ha-install/provision/units"
 )
 
 // newHostsRestore restores a lost cluster from a backup to bare hosts. It is an apply whose
@@ -66,7 +67,7 @@ func prepareNewHostsRestore(ctx context.Context, s *session.Session, o Options) 
 	}
 	o.Expected.Openers, o.Expected.CASHA256 = o.Openers, snapshot.CAFingerprint(ctx, s)
 	r = &newHostsRestore{InPlace: &InPlace{Rebuild: &etcddata.Rebuild{Kit: k}, Options: o, Verb: "restore", FullCluster: s.Cluster}}
-	if r.Source, err = etcddata.VerifiedSource(ctx, o.From, o.Expected, s.Cluster.Metadata.Name); err != nil {
+	if r.Source, err = localSource(ctx, s, o); err != nil {
 		return nil, err
 	}
 	m := r.Source.Manifest
@@ -246,6 +247,7 @@ func (r *newHostsRestore) summary() string {
 		fmt.Fprintf(&b, "\nresumes  the run that %s started at %s", r.Note.By, r.Note.Began.Format(time.DateTime+"Z"))
 	}
 	fmt.Fprintf(&b, "\nlost     %s", r.Note.Loss)
+	fmt.Fprintf(&b, "\nlink     this machine sends up to %s of data, compressed, besides the software", units.Bytes(r.Source.Size))
 	fmt.Fprintf(&b, "\nnodes    %s from the backup will be deleted, and the new hosts register themselves; backups do not include pod data on local disks", strings.Join(slices.Sorted(maps.Keys(r.oldCluster.Nodes)), ", "))
 	if old := oldMemberAddresses(r.Cluster, m); len(old) > 0 {
 		fmt.Fprintf(&b, "\nwarning  the old masters (%s) have to stay off: they would serve a cluster with the same CA", strings.Join(old, ", "))

@@ -9,7 +9,11 @@ import (
 
 // Options say what a cluster is restored from.
 type Options struct {
-	From string // the directory of a backup on this machine
+	// From is the directory of a backup on this machine, or the name or masters:// URL of one on the masters.
+	From string
+	// Fetch, if not nil, brings the backup of such a URL to this machine, and returns its directory.
+	// It is called if the backup cannot be restored from where it lies.
+	Fetch func() (string, error)
 	// Expected holds further checks of the backup, such as identities that open its keys.
 	Expected backup.Expected
 	// Openers decrypt the backup's keys, which bare hosts need.

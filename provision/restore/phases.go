@@ -9,11 +9,14 @@ import (
 	"time"
 
 	"github.com/ha-install/ha-install/inventory"
+	"github.com/ha-install/ha-install/provision/backup"
 	"github.com/ha-install/ha-install/provision/balancer"
 	"github.com/ha-install/ha-install/provision/controlplane"
 	"github.com/ha-install/ha-install/provision/failure"
 	"github.com/ha-install/ha-install/provision/gate"
 	"github.com/ha-install/ha-install/provision/inputs"
+	"github.com/ha-install/ha-install/provision/internal/diskspace"
+	"github.com/ha-install/ha-install/provision/internal/onmasters"
 	"github.com/ha-install/ha-install/provision/internal/spare"
 	"github.com/ha-install/ha-install/provision/kube"
 	"github.com/ha-install/ha-install/provision/layout"
@@ -22,6 +25,9 @@ import (
 	"github.com/ha-install/ha-install/provision/snapshot"
 	"github.com/ha-install/ha-install/provision/state"
 )
+
+// safetyReuse is the age up to which a rerun keeps the backup of the current data. It is short, because a restore discards that data.
+const safetyReuse = time.Hour
 
 // backupCurrentData backs up the current data. If no member can provide a snapshot, the
 // directories kept on the masters are the only copy.
@@ -36,14 +42,18 @@ func (r *InPlace) backupCurrentData() phase.Phase {
 			return r.Resumed || r.SourceIsCurrent || !snapshot.Possible(r.etcdBefore), nil
 		},
 		Do: func(ctx context.Context) error {
-			_, err := snapshot.TakeInPhase(ctx, r.Session, r.Backup.BeforeRepair())
+			change := onmasters.Change{
+				Name: "restore", Reuse: safetyReuse, Reserve: diskspace.ForRestore(r.Source.Size),
+				Reads: backup.Name(r.Source.Manifest.Time), NoQuorum: !r.etcdBefore.State.HasQuorum(),
+			}
+			_, err := snapshot.BeforeChange(ctx, r.Session, r.Backup.BeforeRepair(), change, nil)
 			if err != nil && !r.etcdBefore.State.HasQuorum() {
 				phase.Tell(ctx, fmt.Sprintf("no backup of the current data; the directories kept on the masters are the only copy: %v", err))
 				return ctx.Err()
 			}
 			return err
 		},
-		Explain: phase.Explains(phase.Change{Kind: phase.ChangeRun, Name: "backup", Text: "of what is there now, to " + r.Backup.Directory}),
+		Explain: phase.Explains(phase.Change{Kind: phase.ChangeRun, Name: "backup", Text: "of what is there now, to " + r.Backup.Place()}),
 	}
 }
 

@@ -12,6 +12,7 @@ import (
 	"github.com/ha-install/ha-install/provision/node"
 	"github.com/ha-install/ha-install/provision/phase"
 	"github.com/ha-install/ha-install/provision/session"
+	"github.com/ha-install/ha-install/provision/snapshot"
 )
 
 // Workflow rolls a cluster back to a backup. If all masters of the inventory are bare, it
@@ -37,7 +38,15 @@ func Workflow(o Options) session.Workflow {
 		if err != nil {
 			return session.Job{}, err
 		}
-		return session.Job{Hosts: r.Session, Begin: r.Begin, Stages: r.Stages, Inputs: r.PlanInputs, Summary: r.summary}, nil
+		begin := func(ctx context.Context) error {
+			snapshot.FetchAtEnd(r.Session, o.Backup)
+			if err := r.Begin(ctx); err != nil {
+				return err
+			}
+			r.sourceOnMaster = r.Planning() && r.isOnAMaster(ctx) // only the summary asks
+			return nil
+		}
+		return session.Job{Hosts: r.Session, Begin: begin, Stages: r.Stages, Inputs: r.PlanInputs, Summary: r.summary}, nil
 	}}
 }
 
@@ -58,7 +67,7 @@ func (r *InPlace) Stages() []phase.Stage {
 		phase.One(r.backupCurrentData()),
 	}, r.addFormerKeys(), []phase.Stage{
 		phase.InParallel(masters, r.RecordStart),
-		phase.InParallel(masters, r.Push),
+	}, r.PushAll(), []phase.Stage{
 		phase.InParallel(masters, r.Unpack),
 		// Until here nothing has stopped.
 	}, before, []phase.Stage{

@@ -23,7 +23,8 @@ type admission struct {
 	whole   *Session
 	without []inventory.Host
 	outage  *Outage
-	hosts   map[string]gatekeeper.Host // as they were read
+	finally func(context.Context, *phase.Runner, error) error // see Session.Finally
+	hosts   map[string]gatekeeper.Host                        // as they were read
 }
 
 // Admission returns what the gatekeeper has found for the running workflow. It is empty outside one.
@@ -52,6 +53,9 @@ func (s *Session) Readmit(ctx context.Context) error {
 // admit returns the table's refusal, or the warnings with which the verb goes on.
 func (w Workflow) admit(ctx context.Context, s *Session, job Job) (warnings []string, err error) {
 	*s.admission = admission{verb: w.Verb, whole: s, without: job.Without, outage: w.outageOf(s, job)}
+	if s.admission.outage != nil && w.Outage.Prepare != nil {
+		w.Outage.Prepare(s)
+	}
 	if gatekeeper.Row(w.Verb) == nil {
 		if s.admission.verb = gatekeeper.OtherVerb; w.DuringRestore {
 			s.admission.verb = gatekeeper.OtherRepair

@@ -14,6 +14,8 @@ type Outage struct {
 	// Both are nil if the workflow takes a backup anyway.
 	BackUp func(context.Context, *Session) error
 	Backup []phase.Change
+	// Prepare, if not nil, is called before the workflow decides anything, whether or not a restart follows.
+	Prepare func(*Session)
 }
 
 // Outage returns the running workflow's consent. It returns nil if there is none, or if the cluster has

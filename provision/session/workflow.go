@@ -108,12 +108,15 @@ func (w Workflow) Run(ctx context.Context, s *Session, approved *Plan, run *phas
 			err = job.Then(ctx, run)
 		}
 		if err != nil {
-			return err
+			return s.finish(ctx, run, err)
 		}
 		if err := errors.Join(w.remember(ctx, s, given, job.Without), w.forgetAbsences(ctx, s, job.Without)); ctx.Err() != nil {
 			return cmp.Or(err, ctx.Err())
 		} else if err != nil {
 			run.Notify("warning: not all masters have recorded this inventory; the next apply tries again: " + err.Error())
+		}
+		if err := s.finish(ctx, run, nil); err != nil {
+			return errors.Join(w.outcome(s), err)
 		}
 		return w.outcome(s)
 	})

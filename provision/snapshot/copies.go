@@ -14,6 +14,7 @@ import (
 	"github.com/ha-install/ha-install/provision/backup"
 	"github.com/ha-install/ha-install/provision/copies"
 	"github.com/ha-install/ha-install/provision/internal/advice"
+	"github.com/ha-install/ha-install/provision/internal/onmasters"
 	"github.com/ha-install/ha-install/provision/internal/parallel"
 	"github.com/ha-install/ha-install/provision/phase"
 	"github.com/ha-install/ha-install/provision/session"
@@ -218,6 +219,9 @@ func ListCopies(ctx context.Context, s *session.Session, o CopyOptions) []CopyLi
 // FetchBackup downloads the named backup from the first location with an intact copy, into
 // the cluster's subdirectory of directory.
 func FetchBackup(ctx context.Context, s *session.Session, o CopyOptions, name, directory string, want backup.Expected) (backup.Report, error) {
+	if r, err := fetchFromMasters(ctx, s, o, name, directory, want); r.Whole || ctx.Err() != nil || errors.As(err, new(*backup.LocalError)) {
+		return r, err
+	}
 	var failed []error
 	for _, place := range copyLocations(s, o) {
 		var r backup.Report
@@ -238,4 +242,18 @@ func FetchBackup(ctx context.Context, s *session.Session, o CopyOptions, name, d
 		return backup.Report{}, errors.New("no copy location is configured; pass --copy-to, or list locations in spec.backup.copies")
 	}
 	return backup.Report{}, fmt.Errorf("no location returned an intact copy of %s:\n%w", name, phase.Join(failed...))
+}
+
+// fetchFromMasters fetches compressed, and continues an interrupted transfer. It returns no intact backup
+// if the first location is elsewhere or lacks it; the locations then say why themselves.
+func fetchFromMasters(ctx context.Context, s *session.Session, o CopyOptions, name, directory string, want backup.Expected) (backup.Report, error) {
+	if len(o.To) == 0 {
+		return backup.Report{}, nil
+	}
+	dir, onMasters := onmasters.DirOf(o.To[0].To)
+	if !onMasters {
+		return backup.Report{}, nil
+	}
+	masters, _ := onmasters.Survey(ctx, s, path.Join(dir, s.Cluster.Metadata.Name))
+	return onmasters.Fetch(ctx, s, masters.Named(name), directory, want)
 }

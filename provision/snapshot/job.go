@@ -24,10 +24,21 @@ type job struct {
 	began    time.Time
 	manifest backup.Manifest
 	result   Result
+
+	session *session.Session // nil if the snapshot can only be streamed
+	locked  bool             // the run holds the cluster's lock
+	keeping *keeping         // nil unless it is for BeforeChange
+	// interrupted is the announced snapshot of the draft that begin has taken over, or nil.
+	interrupted *backup.Manifest
+	suspended   bool // the draft stays, because a master still has the rest of its snapshot
 }
 
 func newClusterJob(s *session.Session, o Options) *job {
-	return newJob(overSSH{s}, s.Etcd, s.Cluster.Metadata.Name, s.Operation.Version, o)
+	b := newJob(overSSH{s}, s.Etcd, s.Cluster.Metadata.Name, s.Operation.Version, o)
+	if !o.Scheduled { // the masters' timers stream, because they run beside etcd
+		b.session = s
+	}
+	return b
 }
 
 func newJob(of Source, members *etcd.Members, cluster, version string, o Options) *job {
@@ -40,9 +51,15 @@ func newJob(of Source, members *etcd.Members, cluster, version string, o Options
 
 // close removes an uncommitted draft.
 func (b *job) close() {
-	if b.draft != nil {
+	if b.draft == nil {
+		return
+	}
+	if b.suspended {
+		b.draft.Suspend()
+	} else {
 		_ = b.draft.Close() // on failure, the next backup removes it
 	}
+	b.draft = nil
 }
 
 // steps lists the steps of a backup. snapshot writes the snapshot into the draft.
@@ -78,8 +95,19 @@ func (b *job) runInPhase(ctx context.Context, steps []phase.Phase) (Result, erro
 	return b.result, nil
 }
 
-// begin removes the drafts of interrupted runs and creates a new one.
+// begin takes over the draft of a transfer that was just interrupted, or else creates one.
 func (b *job) begin(ctx context.Context) error {
+	if b.session != nil && !b.locked {
+		if draft, announced := b.store.Interrupted(transitExpiry); draft != nil {
+			b.draft, b.interrupted = draft, &announced
+			return nil
+		}
+	}
+	return b.beginDraft(ctx)
+}
+
+// beginDraft removes the drafts of interrupted runs and creates a new one.
+func (b *job) beginDraft(ctx context.Context) error {
 	swept, err := b.store.Sweep()
 	if err != nil {
 		return err
@@ -156,11 +184,14 @@ func (b *job) keys(ctx context.Context) error {
 
 // commit commits the draft under its final name.
 func (b *job) commit(ctx context.Context) error {
-	b.manifest.Took = units.Seconds(time.Since(b.began).Round(time.Millisecond))
+	b.manifest.Took = units.Seconds(max(time.Since(b.began), 0).Round(time.Millisecond))
 	if b.options.Sure != nil {
 		if err := b.options.Sure(ctx); err != nil {
 			return err
 		}
+	}
+	if b.keeping != nil && b.keeping.held != nil {
+		return b.commitHeld(ctx)
 	}
 	path, err := b.draft.Commit(b.manifest)
 	if err != nil {

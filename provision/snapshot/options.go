@@ -4,6 +4,7 @@ import (
 	"context"
 
 	"github.com/ha-install/ha-install/provision/backup"
+	"github.com/ha-install/ha-install/provision/internal/onmasters"
 )
 
 // Options set where a backup is stored and who can decrypt its keys.
@@ -13,6 +14,8 @@ type Options struct {
 	// keysOptional omits the keys instead of failing when they cannot be read.
 	keysOptional bool
 	Copies       CopyOptions // where to send copies
+	// LeaveOnMasters leaves the backup before a change on the masters, instead of fetching it at the end of the run.
+	LeaveOnMasters bool
 	// Spare is the number of bytes to leave free for other users of the disk.
 	Spare int64
 	// Room replaces the free space check in tests.
@@ -30,4 +33,12 @@ type Options struct {
 func (o Options) BeforeRepair() Options {
 	o.keysOptional = true
 	return o
+}
+
+// Place returns where the backup before a change is at the end of the run, for a plan.
+func (o Options) Place() string {
+	if o.LeaveOnMasters {
+		return onmasters.KeptDir + " on the masters"
+	}
+	return o.Directory
 }

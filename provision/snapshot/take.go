@@ -6,21 +6,26 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"time"
 
+	"github.com/ha-install/ha-install/inventory"
 	"github.com/ha-install/ha-install/provision/backup"
 	"github.com/ha-install/ha-install/provision/etcd"
 	"github.com/ha-install/ha-install/provision/failure"
 	"github.com/ha-install/ha-install/provision/gate"
+	"github.com/ha-install/ha-install/provision/host"
+	"github.com/ha-install/ha-install/provision/internal/ferry"
+	"github.com/ha-install/ha-install/provision/internal/onmasters"
 	"github.com/ha-install/ha-install/provision/phase"
 	"github.com/ha-install/ha-install/provision/quorum"
 	"github.com/ha-install/ha-install/provision/session"
 )
 
-// Take backs up a running or degraded cluster. It changes no host and takes no lock: a
+// Take backs up a running or degraded cluster. It leaves nothing on a host and takes no lock: a
 // snapshot is consistent at one etcd revision, even during another operation.
 func Take(ctx context.Context, s *session.Session, o Options, run *phase.Runner) (Result, error) {
 	b := newClusterJob(s, o)
-	steps := b.steps(b.snapshot)
+	steps := b.steps(b.resumeOrSnapshot)
 	if len(o.Copies.To) > 0 {
 		steps = append(steps, phase.Phase{Name: "copies", Do: func(ctx context.Context) error {
 			return sendCopies(ctx, s, b.result.Path, o.Copies)
@@ -36,34 +41,56 @@ func TakeOnMaster(ctx context.Context, master Source, members *etcd.Members, clu
 	return b.runAsPhases(ctx, run, b.steps(b.snapshot))
 }
 
-// TakeInPhase takes a backup inside another workflow's phase and reports under that phase.
+// TakeInPhase takes a backup to this machine inside another workflow's phase, and reports under that phase.
 func TakeInPhase(ctx context.Context, s *session.Session, o Options) (Result, error) {
 	b := newClusterJob(s, o)
-	return b.runInPhase(ctx, b.steps(b.snapshot))
+	b.locked = true
+	result, err := b.runInPhase(ctx, b.steps(b.snapshot))
+	if err == nil { // a killed run may have used another master
+		_ = s.Each(ctx, s.Cluster.ControlPlanes(), func(ctx context.Context, _ inventory.Host, h host.Host) error {
+			return ferry.Remove(ctx, h, lockedTransit)
+		})
+	}
+	return result, err
 }
 
 // BeforeOutage returns the consent to an outage that begins with a backup.
 func BeforeOutage(o Options) *session.Outage {
-	return &session.Outage{Backup: Explain(o), BackUp: func(ctx context.Context, s *session.Session) error {
-		_, err := TakeInPhase(ctx, s, o)
-		return err
-	}}
+	return &session.Outage{
+		Backup:  Explain(o),
+		Prepare: func(s *session.Session) { FetchAtEnd(s, o) },
+		BackUp: func(ctx context.Context, s *session.Session) error {
+			_, err := BeforeChange(ctx, s, o, onmasters.Change{Name: "restart of the only master", Reuse: time.Hour}, nil)
+			return err
+		},
+	}
 }
 
 // Explain returns the plan entry for the backup that precedes a workflow.
 func Explain(o Options) []phase.Change {
-	return []phase.Change{{
-		Kind: phase.ChangeRun, Name: "snapshot of etcd",
-		Text: "kept and verified in " + o.Directory + " on this machine",
-	}}
+	text := "kept and verified in " + o.Directory + " on this machine"
+	if o.LeaveOnMasters {
+		text = "kept and verified in " + onmasters.KeptDir + " on the masters"
+	}
+	return []phase.Change{{Kind: phase.ChangeRun, Name: "snapshot of etcd", Text: text}}
+}
+
+// Size returns the bytes of the snapshot that a backup would take now, or 0 if no member can provide one.
+func Size(now quorum.Verdict) int64 {
+	sources, err := quorum.SnapshotSources(now)
+	if err != nil {
+		return 0
+	}
+	return sources[0].DBSize
 }
 
 // snapshot takes a snapshot from the best member. On failure it ranks the remaining
 // members again and tries the next.
 func (b *job) snapshot(ctx context.Context) error {
 	failed := map[string]error{}
+	hash := b.keeping == nil || !b.keeping.NoQuorum
 	for {
-		v := b.members.ProbeSettled(ctx, etcd.Options{ReadOnly: true, Hash: true, Inputs: true})
+		v := b.members.ProbeSettled(ctx, etcd.Options{ReadOnly: true, Hash: hash, HashUpTo: etcd.LiveHashLimit, Inputs: true})
 		if ctx.Err() != nil {
 			return ctx.Err()
 		}
@@ -72,8 +99,10 @@ func (b *job) snapshot(ctx context.Context) error {
 		if err != nil {
 			return err
 		}
-		if err = b.checkFreeSpace(from.DBSize); err == nil {
-			err = b.takeFrom(ctx, v, from)
+		err = b.takeFrom(ctx, v, from)
+		if err == nil && !b.manifest.Quorum {
+			phase.Tell(ctx, fmt.Sprintf("warning: %s when the snapshot of %s was taken: the latest acknowledged writes may be missing; "+
+				"the backup is marked as taken without quorum", v.State, from.Host))
 		}
 		var local *backup.LocalError
 		if err == nil || ctx.Err() != nil || errors.As(err, &local) {
@@ -109,30 +138,62 @@ func nextSnapshotSource(v quorum.Verdict, prefer string, failed map[string]error
 	return quorum.Member{}, fmt.Errorf("%w:\n%w", ErrNoSnapshot, phase.Join(append(all, err)...))
 }
 
-// takeFrom takes the snapshot from one member.
+// takeFrom takes the snapshot from one member, by the first way that its master allows: into a backup
+// that stays there, into a file that is fetched at once, or as a stream from etcd.
 func (b *job) takeFrom(ctx context.Context, v quorum.Verdict, from quorum.Member) error {
-	stream, err := b.members.Snapshot(ctx, from.Host)
+	b.suspended = false
+	m := &b.manifest
+	m.From, m.Quorum, m.Verdict, m.Members = from.Host, v.State.HasQuorum(), v.State, listMembers(v)
+	var agreed *quorum.Hash
+	var status *quorum.Status
+	if from.Inputs != nil {
+		agreed, status = from.Inputs.Hash, from.Inputs.Last
+	}
+	room := b.checkFreeSpace(from.DBSize)
+	if room != nil && (b.keeping == nil || !b.options.LeaveOnMasters) {
+		return room
+	}
+	if b.session == nil || status == nil {
+		return b.stream(ctx, from.Host, agreed)
+	}
+	m.ClusterID, m.EtcdVersion, m.Member, m.Leader = status.ClusterID, status.Version, status.MemberID, status.Leader == status.MemberID
+	if b.keeping != nil {
+		err := b.keepSnapshot(ctx, from, agreed)
+		if err == nil || ctx.Err() != nil {
+			return err
+		}
+		phase.Tell(ctx, fmt.Sprintf("%s cannot keep the backup (%v), so this machine fetches it now", from.Host, err))
+	}
+	if room != nil {
+		return room
+	}
+	size, err := b.saveForTransit(ctx, from)
+	if err == nil {
+		return b.throughTransit(ctx, size, agreed)
+	}
+	if ctx.Err() != nil {
+		return err
+	}
+	phase.Tell(ctx, fmt.Sprintf("%s cannot save the snapshot (%v), so its etcd sends it uncompressed", from.Host, err))
+	return b.stream(ctx, from.Host, agreed)
+}
+
+// stream reads the snapshot from etcd, whose file grows with every write until the stream ends.
+func (b *job) stream(ctx context.Context, from string, agreed *quorum.Hash) error {
+	stream, err := b.members.Snapshot(ctx, from)
 	if err != nil {
 		return err
 	}
 	phase.Expect(ctx, stream.Size)
 	counted := phase.Count(ctx, stream)
 	defer counted.Close()
-	var agreed *quorum.Hash
-	if from.Inputs != nil {
-		agreed = from.Inputs.Hash
-	}
 	s, err := b.draft.WriteSnapshot(ctx, counted, agreed)
 	if err != nil {
 		phase.Expect(ctx, -stream.Size) // the next attempt adds its own full size
 		return err
 	}
 	b.manifest.Snapshot, b.manifest.ClusterID, b.manifest.EtcdVersion = s, stream.Cluster, stream.Version
-	b.manifest.From, b.manifest.Member, b.manifest.Leader = from.Host, stream.Member, stream.Leader
-	b.manifest.Quorum, b.manifest.Verdict, b.manifest.Members = v.State.HasQuorum(), v.State, listMembers(v)
-	if !b.manifest.Quorum {
-		phase.Tell(ctx, fmt.Sprintf("warning: %s when the snapshot of %s was taken: the latest acknowledged writes may be missing; the backup is marked as taken without quorum", v.State, from.Host))
-	}
+	b.manifest.Member, b.manifest.Leader = stream.Member, stream.Leader
 	return nil
 }
 

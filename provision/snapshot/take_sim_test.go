@@ -41,7 +41,7 @@ func TestBackupOfAClusterChangesNothing(t *testing.T) {
 			t.Errorf("%+v", m)
 		}
 		for _, call := range w.Trace() {
-			if call.Writes {
+			if call.Writes && !slices.Contains([]string{"bash ... save", "bash ... send", "bash ... remove"}, call.Name) {
 				t.Errorf("%s was changed by %q", call.Host, call.Name)
 			}
 		}
@@ -120,7 +120,8 @@ func TestBackupThroughEveryFault(t *testing.T) {
 	all, _ := scenario.Everywhere()
 	tried, others, failed := 0, 0, 0
 	for _, call := range trace {
-		if call.Name != "etcd snapshot" && (call.Nth > 1 || tried%9 != 0 && !all) {
+		transfers := strings.HasPrefix(call.Name, "bash ... ")
+		if !transfers && (call.Nth > 1 || tried%9 != 0 && !all) {
 			tried++
 			continue
 		}
@@ -150,7 +151,7 @@ func TestBackupThroughEveryFault(t *testing.T) {
 					t.Errorf("%s: %v", cut, err)
 				case err != nil:
 					want = 1
-				case call.Name == "etcd snapshot" && b.Manifest.From != from:
+				case transfers && b.Manifest.From != from:
 					others++
 				}
 				if bad := scenario.BackupProblems(t.Context(), o.Directory, want, identity); bad != "" {

@@ -12,10 +12,10 @@ import (
 	"github.com/ha-install/ha-install/provision/phase"
 )
 
-// backup saves a verified snapshot on the operator's machine if any node needs the
-// upgrade. kubeadm's own rollback restores nothing.
+// backup saves a verified snapshot if any node needs the upgrade.
+// kubeadm's own rollback restores nothing.
 func (u *clusterUpgrade) backup() phase.Phase {
-	return keep.Backup(u.Session, u.Backup, func(ctx context.Context) (bool, error) {
+	return keep.Backup(u.Session, u.Backup, "upgrade to "+u.targetID, func(ctx context.Context) (bool, error) {
 		for _, ih := range slices.Concat(u.Cluster.ControlPlanes(), u.workers()) {
 			if due, err := u.needsUpgrade(ctx, ih); due || err != nil {
 				return false, err

@@ -33,7 +33,7 @@ var layers = []string{
 	"provision/status/internal/judge",
 	"provision/status/internal/facts",
 	"provision/status/internal/remedy",
-	"provision/internal/rejoin provision/internal/hold",
+	"provision/internal/rejoin provision/internal/onmasters provision/internal/hold",
 	"controlplane podnetwork kubeletcert",
 	"addons balancer provision/internal/rehearse",
 	"node cordon provision/internal/spare",
@@ -45,8 +45,9 @@ var layers = []string{
 
 	// Leaves, which know nothing of sessions.
 	"provision/internal/kubeletflags provision/status/internal/certfiles",
+	"provision/internal/ferry",
 	"provision/internal/declared",
-	"provision/node/internal/spread upstream addonsource hostpkg boot copies relay preflight netpolicy clusterdns schedule versions haproxy",
+	"provision/internal/spread upstream addonsource hostpkg boot copies relay preflight netpolicy clusterdns schedule versions haproxy",
 	"firewall hostfacts linkprobe provision/internal/helm",
 	"provision/internal/steps backup hostfiles sshhost provision/internal/staticpod provision/internal/keyring",
 	"layout system sshconn provision/internal/look",

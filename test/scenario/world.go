@@ -30,6 +30,7 @@ import (
 	"github.com/ha-install/ha-install/provision/recovery"
 	"github.com/ha-install/ha-install/provision/renew"
 	"github.com/ha-install/ha-install/provision/session"
+	"github.com/ha-install/ha-install/provision/snapshot"
 	"github.com/ha-install/ha-install/provision/state"
 	"github.com/ha-install/ha-install/provision/status"
 	"github.com/ha-install/ha-install/provision/upgrade"
@@ -197,10 +198,11 @@ func teachRestores(w *sim.World) {
 	})
 	w.StepScript(recovery.OfflineSnapshotScript, func(h *sim.Host, _ []string) []func() error { return h.ReadData() })
 	w.Script(recovery.LastTermScript, (*sim.Host).LastTerm)
-	w.Talk(recovery.FetchScript, func(h *sim.Host, args []string, _ io.Reader, out io.Writer) error {
-		_, err := out.Write(h.Files[args[0]].Content)
-		return err
-	})
+	w.Script(snapshot.FileScript, (*sim.Host).SnapshotFiles)
+	w.Talk(snapshot.FileScript, (*sim.Host).SnapshotStream)
+	w.Script(snapshot.SurveyScript, (*sim.Host).SurveySnapshots)
+	w.Script(snapshot.InspectScript, (*sim.Host).InspectSnapshot)
+	w.Script(snapshot.MeasureScript, func(*sim.Host, []string) ([]byte, error) { return []byte("0\n"), nil }) // no work is under way between two calls
 	w.Script(etcddata.RollBackScript, func(h *sim.Host, args []string) ([]byte, error) { return nil, h.RollBack(args[0], args[1]) })
 	w.Script(etcddata.MarkKeptScript, func(h *sim.Host, args []string) ([]byte, error) { h.MarkKept(args[0]); return nil, nil })
 	w.StepScript(etcddata.StopControlPlaneScript, func(h *sim.Host, args []string) []func() error { return h.StopControlPlane(args[0]) })

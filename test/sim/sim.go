@@ -103,6 +103,7 @@ type World struct {
 	ended   bool
 	going   sync.WaitGroup // background work of the hosts
 
+	seals     int                  // the pieces of snapshots that were sealed
 	written   int                  // the calls of Write that were acknowledged
 	snapshots map[string]*contents // by their labels; see KeepSnapshots
 }

@@ -1,6 +1,7 @@
 package walk
 
 import (
+	"path/filepath"
 	"slices"
 	"strings"
 
@@ -77,6 +78,13 @@ func (o *Operator) account(c command, had []string, note state.RestoreNote) {
 	for _, b := range taken {
 		if _, known := o.books.backups[b.Path]; !known {
 			o.books.backups[b.Path] = had
+		}
+	}
+	for _, name := range o.World.KeptBackups() { // a later command fetches them
+		for _, path := range []string{filepath.Join(scenario.BackupsIn(o.World).Directory, name), "masters://" + sim.KeptDir + "/" + name} {
+			if _, known := o.books.backups[path]; !known {
+				o.books.backups[path] = had
+			}
 		}
 	}
 	o.books.reset = o.books.reset || c.verb == "reset" && o.changed

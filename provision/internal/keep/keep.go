@@ -3,24 +3,46 @@ package keep
 
 import (
 	"context"
+	"time"
 
 	"github.com/ha-install/ha-install/provision/controlplane"
+	"github.com/ha-install/ha-install/provision/etcd"
 	"github.com/ha-install/ha-install/provision/host"
 	"github.com/ha-install/ha-install/provision/internal/hostio"
+	"github.com/ha-install/ha-install/provision/internal/onmasters"
 	"github.com/ha-install/ha-install/provision/internal/steps"
 	"github.com/ha-install/ha-install/provision/phase"
 	"github.com/ha-install/ha-install/provision/session"
 	"github.com/ha-install/ha-install/provision/snapshot"
+	"github.com/ha-install/ha-install/provision/units"
 	"github.com/ha-install/ha-install/templates"
 )
 
-// Backup takes one, unless done says that there is nothing left to change. done may be nil.
-func Backup(s *session.Session, o snapshot.Options, done func(context.Context) (bool, error)) phase.Phase {
+// reuse is the age up to which a rerun keeps the backup from before its change began.
+const reuse = 24 * time.Hour
+
+// Backup takes one on the masters, unless done says that there is nothing left to change. done may be nil.
+// The workflow ends by fetching it. change tells a rerun from another change, such as "remove cp-2".
+func Backup(s *session.Session, o snapshot.Options, change string, done func(context.Context) (bool, error)) phase.Phase {
+	snapshot.FetchAtEnd(s, o)
+	return BackupOnMasters(s, o, change, done)
+}
+
+// BackupOnMasters is Backup for a workflow that lists snapshot.Fetch itself.
+func BackupOnMasters(s *session.Session, o snapshot.Options, change string, done func(context.Context) (bool, error)) phase.Phase {
 	return phase.Phase{
-		Name: "backup", Done: done, Explain: phase.Explains(snapshot.Explain(o)...),
+		Name: "backup", Done: done,
 		Do: func(ctx context.Context) error {
-			_, err := snapshot.TakeInPhase(ctx, s, o)
+			_, err := snapshot.BeforeChange(ctx, s, o, onmasters.Change{Name: change, Reuse: reuse}, nil)
 			return err
+		},
+		Explain: func(ctx context.Context) ([]phase.Change, error) {
+			// The size is a notice, because a saved plan must stay valid while the database grows.
+			if size := snapshot.Size(s.Etcd.Probe(ctx, etcd.Options{ReadOnly: true})); size > 0 && !o.LeaveOnMasters {
+				phase.Tell(ctx, "the backup is first kept on the masters; at the end this machine fetches up to "+units.Bytes(size)+
+					", compressed, unless you add --leave-backup-on-masters")
+			}
+			return snapshot.Explain(o), nil
 		},
 	}
 }

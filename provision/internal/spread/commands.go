@@ -40,6 +40,8 @@ const (
 const (
 	connectSeconds = "4"  // three attempts of the kernel
 	stallSeconds   = "20" // for 8 MiB
+	// patientSeconds replaces it on a Route, whose alternative is much slower than any link between hosts.
+	patientSeconds = "120"
 	// gentleSeconds is the pause after each 8 MiB, which leaves link and disk to etcd.
 	gentleSeconds = "0.05"
 )
@@ -78,12 +80,12 @@ func (p *peer) offer(ctx context.Context, files []host.File) (int64, error) {
 }
 
 // fetch makes p take files from another host, and returns the paths that changed.
-func (p *peer) fetch(ctx context.Context, from *peer, files []host.File, gentle bool) ([]string, error) {
+func (p *peer) fetch(ctx context.Context, from *peer, files []host.File, gentle bool, stall string) ([]string, error) {
 	pause := "0"
 	if gentle {
 		pause = gentleSeconds
 	}
-	args := []string{from.address, strconv.Itoa(firewall.SoftwarePort), connectSeconds, stallSeconds, pause}
+	args := []string{from.address, strconv.Itoa(firewall.SoftwarePort), connectSeconds, stall, pause}
 	for _, f := range files {
 		args = append(args, f.Path, f.Sum, strconv.FormatInt(f.Size, 10), fmt.Sprintf("%o", f.Mode.Perm()))
 	}

@@ -3,7 +3,7 @@
 // sum. If that fails, they get it by SSH too.
 //
 // A host serves only the files that it was told to, only to holders of a random key, and only
-// while the run holds its lock. The bytes are not encrypted, so secrets never travel this way.
+// while the run holds its lock. It encrypts nothing, so a secret must be encrypted before it takes a Route.
 package spread
 
 import (
@@ -224,7 +224,7 @@ func (r *Run) pass(ctx context.Context, to *peer, m move) (changed []string, arr
 		r.blame(ctx, to, m.from, exitStopped, why)
 		return nil, false
 	}
-	changed, err := to.fetch(ctx, m.from, m.files, gentle)
+	changed, err := to.fetch(ctx, m.from, m.files, gentle, stallSeconds)
 	if err != nil {
 		code, why := lastWords(err)
 		r.blame(ctx, to, m.from, code, why)
