@@ -3,6 +3,7 @@ package etcd
 import (
 	"context"
 	"fmt"
+	"slices"
 	"sync"
 	"time"
 
@@ -15,16 +16,35 @@ import (
 const SmallDatabase = 64 << 20
 
 // LiveHashLimit is the largest database to hash while it has clients. A member applies no write during its
-// hash, and all members must hash at once. From the page cache, this size takes about half a second.
-const LiveHashLimit = 1 << 30
+// hash, and all members must hash at once. From the page cache, this size takes a third of a second.
+const LiveHashLimit = 512 << 20
 
 const (
+	// preloadFrom is the size from which a cold disk would block a member for more than a second.
+	preloadFrom = 16 << 20
 	// hashPatience is how long a hash of a small database may take, and how long any member may be silent during one.
 	hashPatience = 60 * time.Second
 	// slowestRead is the pace of a disk that has to seek for every page, in bytes per second.
 	slowestRead = 1 << 20
 	hashPoll    = 5 * time.Second
 )
+
+// mayHash keeps to small databases if a live member cannot be preloaded.
+func (m *Members) mayHash(views []quorum.View, o Options) bool {
+	limit := o.HashUpTo
+	if slices.ContainsFunc(m.targets, func(t Target) bool { return t.Preload == nil }) {
+		limit = min(limit, SmallDatabase)
+	}
+	return o.Hash && (limit == 0 || !anyLarger(views, limit))
+}
+
+// preload does nothing for a database of a size that needs none.
+func (t Target) preload(ctx context.Context, size int64) error {
+	if t.Preload == nil || size < preloadFrom {
+		return nil
+	}
+	return t.Preload(ctx)
+}
 
 func anyLarger(views []quorum.View, bytes int64) bool {
 	for _, v := range views {
@@ -36,9 +56,8 @@ func anyLarger(views []quorum.View, bytes int64) bool {
 }
 
 // hashAll takes HashKV at one revision that every member has: the lowest of
-// those that they had after a read through quorum. If extends is set, the time that a large
-// database needs counts as progress.
-func hashAll(ctx context.Context, views []quorum.View, conns []*conn, extends bool) {
+// those that they had after a read through quorum. The views begin with those of the targets.
+func (m *Members) hashAll(ctx context.Context, views []quorum.View, conns []*conn, o Options) {
 	var rev int64
 	for _, v := range views {
 		if v.Last != nil && !v.Last.Learner && (rev == 0 || v.Last.Revision < rev) {
@@ -54,9 +73,13 @@ func hashAll(ctx context.Context, views []quorum.View, conns []*conn, extends bo
 		if c == nil || v.Last == nil || v.Last.Learner {
 			continue
 		}
+		var on Target
+		if i < len(m.targets) {
+			on = m.targets[i]
+		}
 		wg.Go(func() {
 			var err error
-			v.Hash, err = c.hash(ctx, rev, v.Last.DBSize, extends)
+			v.Hash, err = c.hash(ctx, on, rev, v.Last.DBSize, o)
 			v.HashErr = text(err)
 		})
 	}
@@ -65,7 +88,7 @@ func hashAll(ctx context.Context, views []quorum.View, conns []*conn, extends bo
 
 // hash has no measure of its progress, because etcd tells none. So its limit grows with the size, and
 // it ends sooner if the member falls silent.
-func (c *conn) hash(ctx context.Context, rev, size int64, extends bool) (*quorum.Hash, error) {
+func (c *conn) hash(ctx context.Context, on Target, rev, size int64, o Options) (*quorum.Hash, error) {
 	limit := hashPatience + time.Duration(size/slowestRead)*time.Second
 	ctx, cancel := context.WithTimeoutCause(ctx, limit, fmt.Errorf("it has not hashed %s in %s; the disk may be hanging", units.Bytes(size), limit))
 	defer cancel()
@@ -74,7 +97,11 @@ func (c *conn) hash(ctx context.Context, rev, size int64, extends bool) (*quorum
 	defer watching.Wait()
 	defer end(nil)
 	if size > SmallDatabase {
-		watching.Go(func() { end(c.watchHash(ctx, size, extends)) })
+		watching.Go(func() { end(c.watchHash(ctx, size, !o.retry)) })
+	}
+	hasClients := o.HashUpTo > 0
+	if err := on.preload(ctx, size); err != nil && hasClients && size > SmallDatabase {
+		return nil, fmt.Errorf("reading its database ahead of the hash: %w", err)
 	}
 	r, err := c.maint.HashKV(ctx, "", rev)
 	if err == nil {
@@ -86,7 +113,8 @@ func (c *conn) hash(ctx context.Context, rev, size int64, extends bool) (*quorum
 	return nil, err
 }
 
-// watchHash asks for the member list, because a status waits for the hash.
+// watchHash asks for the member list, because a status waits for the hash. If extends is set, each
+// answer counts as progress.
 func (c *conn) watchHash(ctx context.Context, size int64, extends bool) error {
 	answered := time.Now()
 	for pause(ctx, hashPoll) == nil {

@@ -26,6 +26,9 @@ func (m *Members) Defragment(ctx context.Context, host string) error {
 	if at < 0 {
 		return fmt.Errorf("%s: not a master in the inventory", host)
 	}
+	if s, err := m.MemberStatus(ctx, host); err == nil {
+		_ = m.targets[at].preload(ctx, s.DBSize) // it only shortens the time for which the member is blocked
+	}
 	return m.maintain(ctx, m.targets[at], "defragment", func(ctx context.Context, c *conn) error {
 		_, err := c.maint.Defragment(ctx, "")
 		return err

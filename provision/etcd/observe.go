@@ -101,9 +101,9 @@ func (m *Members) Observe(ctx context.Context, o Options) quorum.Observation {
 	once.Wait()
 	catchUp(ctx, obs.Views, conns)
 	obs.At = m.now() // when leader and term were read, however long the hash takes
-	obs.Hashed = o.Hash && (o.HashUpTo == 0 || !anyLarger(obs.Views, o.HashUpTo))
+	obs.Hashed = m.mayHash(obs.Views, o)
 	if obs.Hashed {
-		hashAll(whole, obs.Views, conns, !o.retry)
+		m.hashAll(whole, obs.Views, conns, o)
 	}
 	m.mu.Lock()
 	obs.History = slices.Clone(m.history)

@@ -33,6 +33,9 @@ type Target struct {
 	// host works but has none. The result is cached for only a minute, because certificates
 	// get renewed.
 	TLS func(ctx context.Context) (*tls.Config, error)
+	// Preload reads the member's database into the host's page cache; it may be nil. etcd reads its file without
+	// read-ahead, 4 KB at a time. A hash or a defragmentation from a cold disk blocks it many times as long.
+	Preload func(ctx context.Context) error
 }
 
 func (t Target) remoteURL() string {

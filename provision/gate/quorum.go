@@ -48,7 +48,7 @@ func QuorumWith(s *session.Session, want quorum.Want, voters ...inventory.Host) 
 			}
 		}
 		ReportVerdict(ctx, v, want.What, nil)
-		if size := v.LargestDatabase(); want.HashUpTo == etcd.LiveHashLimit && size > want.HashUpTo {
+		if size := v.LargestDatabase(); want.Hash && want.HashUpTo == etcd.LiveHashLimit && size > want.HashUpTo {
 			phase.Tell(ctx, "did not compare the members' data, because a hash of "+units.Bytes(size)+" would hold up all writes")
 		}
 		return nil

@@ -101,7 +101,7 @@ func (d disarming) othersVote(title string, o etcd.Options) phase.Check {
 func (d disarming) verify() phase.Phase {
 	p := verifyVoters(d.Session)
 	if d.absent.members {
-		p.Gate = []phase.Check{d.othersVote("verify", etcd.Options{Hash: true})}
+		p.Gate = []phase.Check{d.othersVote("verify", etcd.Options{Hash: true, HashUpTo: etcd.LiveHashLimit})}
 	}
 	return p
 }

@@ -11,6 +11,7 @@ import (
 
 	"github.com/ha-install/ha-install/inventory"
 	"github.com/ha-install/ha-install/provision/controlplane"
+	"github.com/ha-install/ha-install/provision/etcd"
 	"github.com/ha-install/ha-install/provision/failure"
 	"github.com/ha-install/ha-install/provision/gate"
 	"github.com/ha-install/ha-install/provision/internal/gatekeeper"
@@ -131,7 +132,8 @@ func (r *renewal) stopWithAdvice() phase.Phase {
 
 // votersHealthy requires every master that is not lost to be a healthy voter.
 func (r *renewal) votersHealthy(title string, hash bool) phase.Check {
-	return gate.QuorumWith(r.Session, quorum.Want{What: title, AllHealthy: true, Hash: hash, Missing: r.missing}, r.Cluster.ControlPlanes()...)
+	want := quorum.Want{What: title, AllHealthy: true, Hash: hash, HashUpTo: etcd.LiveHashLimit, Missing: r.missing}
+	return gate.QuorumWith(r.Session, want, r.Cluster.ControlPlanes()...)
 }
 
 // reportLost reports what remains to be done about the lost hosts.

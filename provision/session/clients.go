@@ -4,6 +4,7 @@ import (
 	"context"
 	"crypto/tls"
 	"crypto/x509"
+	_ "embed"
 	"errors"
 	"fmt"
 	"net"
@@ -88,6 +89,11 @@ func (s *Session) ForgetClients(name string) {
 	s.mu.Unlock()
 }
 
+// PreloadScript reads the file that its argument names into the page cache.
+//
+//go:embed preload.sh
+var PreloadScript string
+
 // etcdClientFor returns an etcd client for all masters of c, including those outside the
 // session. Their members would otherwise appear to match no inventory host. The client
 // reaches each member through its host's SSH connection.
@@ -101,6 +107,10 @@ func (s *Session) etcdClientFor(c *inventory.Cluster) *etcd.Members {
 				return s.On(ih.Name).DialContext(ctx, network, address)
 			},
 			TLS: func(ctx context.Context) (*tls.Config, error) { return s.EtcdTLS(ctx, ih) },
+			Preload: func(ctx context.Context) error {
+				_, err := s.On(ih.Name).Query(ctx, "sh", "-c", PreloadScript, "ha-install-preload", layout.EtcdMemberDir+"/snap/db")
+				return err
+			},
 		})
 	}
 	return etcd.NewMembers(targets, s.checkMayChange)

@@ -103,7 +103,7 @@ func beyond(is, will map[string]any) map[string]any {
 
 // SettingsAsFound returns a master's kubeadm documents with the cluster's own ClusterConfiguration.
 func SettingsAsFound(c *inventory.Cluster, h inventory.Host, running []byte) ([]byte, error) {
-	documents, err := InitDocuments(c, h, Init{})
+	documents, err := InitDocuments(c, h, Init{Unpatched: true})
 	if err != nil {
 		return nil, err
 	}

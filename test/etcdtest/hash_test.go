@@ -1,6 +1,8 @@
 package etcdtest
 
 import (
+	"context"
+	"errors"
 	"strings"
 	"testing"
 	"time"
@@ -24,10 +26,28 @@ func TestALargeDatabaseIsHashedUpToTheWantedSize(t *testing.T) {
 	if err != nil || v.LargestDatabase() <= etcd.SmallDatabase {
 		t.Fatalf("the database has %d bytes: %v", v.LargestDatabase(), err)
 	}
-	for limit, want := range map[int64]bool{0: true, etcd.LiveHashLimit: true, etcd.SmallDatabase: false} {
-		view := m.Observe(t.Context(), etcd.Options{Hash: true, HashUpTo: limit}).Views[0]
-		if hashed := view.Hash != nil; hashed != want || view.HashErr != "" {
-			t.Errorf("up to %d bytes: hashed: %t; %s", limit, hashed, view.HashErr)
+	works := func(context.Context) error { return nil }
+	fails := func(context.Context) error { return errors.New("no such file") }
+	for name, row := range map[string]struct {
+		limit         int64
+		preload       func(context.Context) error
+		hashed, fails bool
+	}{
+		"without clients, whatever the preload says": {0, fails, true, false},
+		"with clients, after a preload":              {etcd.LiveHashLimit, works, true, false},
+		"with clients, not if the preload fails":     {etcd.LiveHashLimit, fails, false, true},
+		"with clients, not without a preload":        {etcd.LiveHashLimit, nil, false, false},
+		"not above the limit":                        {etcd.SmallDatabase, works, false, false},
+	} {
+		targets := c.Targets()
+		targets[0].Preload = row.preload
+		members := etcd.NewMembers(targets, nil)
+		view := members.Observe(t.Context(), etcd.Options{Hash: true, HashUpTo: row.limit}).Views[0]
+		if err := members.Close(); err != nil {
+			t.Error(err)
+		}
+		if hashed := view.Hash != nil; hashed != row.hashed || row.fails != (view.HashErr != "") {
+			t.Errorf("%s: hashed: %t; %s", name, hashed, view.HashErr)
 		}
 	}
 }

@@ -7,6 +7,7 @@ import (
 
 	"github.com/ha-install/ha-install/provision/gate"
 	"github.com/ha-install/ha-install/provision/layout"
+	"github.com/ha-install/ha-install/provision/session"
 )
 
 // loads returns the claim about the script that measures a master's work on its data.
@@ -23,4 +24,12 @@ func loads() Claim {
 		slices.Sort(all)
 		return strings.Join(all, ", ") + "; " + end
 	}, "etcd file db, etcd mapped, etcd memory, etcd read, kube-apiserver mapped, kube-apiserver memory, kube-apiserver read; done"}
+}
+
+// preloads returns the claim about the script that reads the database into the page cache.
+func preloads() Claim {
+	return Claim{"the database is read, and nothing is printed", []string{"sh ... ha-install-preload"}, func(ctx context.Context, s *Scene) string {
+		out, end := s.query(ctx, "sh", "-c", session.PreloadScript, "ha-install-preload", layout.EtcdMemberDir+"/snap/db")
+		return out + end
+	}, "done"}
 }

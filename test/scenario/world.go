@@ -88,6 +88,7 @@ func NewWorld(t testing.TB, c *inventory.Cluster) *sim.World {
 	w.Script(status.CertificatesScript, func(h *sim.Host, args []string) ([]byte, error) { return h.Certificates(args), nil })
 	w.Script(versions.Script, func(h *sim.Host, args []string) ([]byte, error) { return h.Versions(args), nil })
 	w.Script(controlplane.StaticPodsScript, (*sim.Host).StaticPods)
+	w.Script(session.PreloadScript, (*sim.Host).Preload)
 	w.Script(gate.LoadScript, (*sim.Host).Load)
 	w.Script(controlplane.EtcdCommandScript, func(h *sim.Host, _ []string) ([]byte, error) { return h.EtcdCommand(), nil })
 	return w

@@ -194,6 +194,14 @@ func (h *Host) rewrite(ctx context.Context) error {
 	return nil
 }
 
+// Preload answers session.PreloadScript. The simulator has no page cache, and no file for the database.
+func (h *Host) Preload(args []string) ([]byte, error) {
+	if args[0] != memberDir+"/snap/db" || h.data() == "" {
+		return nil, h.failure(append([]string{"cat"}, args...), 1, "No such file or directory")
+	}
+	return nil, nil
+}
+
 // Load answers gate.LoadScript.
 func (h *Host) Load([]string) (out []byte, _ error) {
 	const idle = 32 << 20
