@@ -11,7 +11,8 @@ import (
 )
 
 const restoreObjectsHelp = `objects creates those objects of a backup that the cluster lacks, and leaves the
-rest of the cluster alone. It shows its plan and asks.
+rest of the cluster alone. It shows its plan and asks. The plan names each claim whose
+data is gone.
 
 An object that exists and differs is named and kept. --overwrite replaces it, and the
 plan shows the difference. Existing volumes and claims are never replaced. A retained
@@ -31,10 +32,12 @@ func newRestoreObjects() *cobra.Command {
 	var selection backupcmd.ObjectFlags
 	var o restore.ObjectOptions
 	c := cli.InventoryArg(&cobra.Command{
-		Use:   "objects INVENTORY --from BACKUP [KIND[/NAME]...]",
-		Short: "Bring back a namespace or single objects from a backup",
+		Use:   "objects INVENTORY [--before-deletion] [--from BACKUP] [KIND[/NAME]...]",
+		Short: "Bring back a deleted namespace or single objects",
 		Long:  restoreObjectsHelp + "\n\n" + progress.EventHelp,
-		Example: `  ha-install restore objects --from 2026-11-23T04-26-01Z --namespace shop inventory.yaml
+		Example: `  ha-install restore objects --before-deletion -n shop inventory.yaml
+  ha-install restore objects --before-deletion -n shop inventory.yaml deployment/web
+  ha-install restore objects --from 2026-11-23T04-26-01Z --namespace shop inventory.yaml
   ha-install restore objects --from 2026-11-23T04-26-01Z -n shop --overwrite inventory.yaml configmap/prices`,
 	})
 	c.Args = cli.UsageArgs(cobra.MinimumNArgs(1))
@@ -51,9 +54,11 @@ func newRestoreObjects() *cobra.Command {
 		if err != nil {
 			return err
 		}
-		if o.Set, o.Backup, err = selection.Read(c, cluster, base, args[1:]); err != nil {
+		selected, err := selection.Select(c, cluster, base, args[1:])
+		if err != nil {
 			return err
 		}
+		o.Set, o.Backup, o.Moment = selected.Set, selected.Origin, selected.Moment
 		return task.Run(c, args, approval.Task{Workflow: restore.Objects(o), Cluster: cluster, Base: base, Unchanged: "nothing to restore: the cluster has all selected objects"})
 	}
 	return c

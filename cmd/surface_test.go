@@ -137,6 +137,7 @@ var publicDocuments = map[string]any{
 	"output backup copy":                    backupcmd.CopyOutput{},
 	"output backup fetch":                   backupcmd.FetchOutput{},
 	"output backup list":                    backupcmd.ListOutput{},
+	"output backup objects --deleted":       backupcmd.DeletedOutput{},
 	"output backup prune":                   backupcmd.PruneOutput{},
 	"output backup verify":                  backupcmd.VerifyOutput{},
 	"output bundle create":                  bundlecmd.Created{},

@@ -74,7 +74,7 @@ func TestWhoCanOpenTheKeys(t *testing.T) {
 func TestBackupTable(t *testing.T) {
 	at := time.Date(2026, 11, 23, 4, 5, 6, 0, time.UTC)
 	rows := []BackupRow{
-		{Path: "/b/prod/2026-11-23T04-05-06Z", Cluster: "prod", Time: at, Age: units.Seconds(42 * time.Second), Bytes: 34_000_000, Revision: 18234, Keys: 812, Quorum: true, Secrets: true, Verified: at, EncryptedWith: &[]string{"key-5d41402abc4b", "key1"}},
+		{Path: "/b/prod/2026-11-23T04-05-06Z", Cluster: "prod", Time: at, Age: units.Seconds(42 * time.Second), Bytes: 34_000_000, Revision: 18234, Keys: 812, Quorum: true, Secrets: true, Verified: at, History: 0x5ba5e, Master: "cp-2", EncryptedWith: &[]string{"key-5d41402abc4b", "key1"}},
 		{Path: "/b/prod/2026-11-22T04-05-06Z", Cluster: "prod", Time: at, Age: units.Seconds(24 * time.Hour), Bytes: 33_000_000, Revision: 17000, Keys: 800, Verified: at},
 		{Path: "/b/prod/2026-10-01T04-05-06Z", Err: "it was changed after it was written"},
 	}

@@ -16,6 +16,7 @@ import (
 
 const bootHelp = `--boot also test-restores the newest backup on this machine. It starts the bundle's
 etcd and kube-apiserver in a temporary directory, on loopback, with temporary keys.
+The API server has the cluster's feature gates, and can call nobody but that etcd.
 Once /readyz passes, it counts all objects by kind, and with --namespaces by
 namespace. It then stops and removes everything, even if this command is killed.
 Reading Secrets needs the encryption-at-rest key: pass --identity or
@@ -24,13 +25,14 @@ backup's release or newer.`
 
 // bootFlags configure a test restore on this machine.
 type bootFlags struct {
-	on         bool
+	on, prove  bool
 	bundle     string
 	namespaces bool
 }
 
 func (f *bootFlags) add(c *cobra.Command) {
 	c.Flags().BoolVar(&f.on, "boot", false, "test-restore the newest backup into a local etcd and API server, and count the objects")
+	c.Flags().BoolVar(&f.prove, "prove", false, "like --boot, but with the newest backup of any location; fail unless every object can be read")
 	c.Flags().StringVar(&f.bundle, "bundle", "", "with --boot: the bundle that provides etcd and kube-apiserver (default: the inventory's)")
 	_ = c.MarkFlagFilename("bundle") // cannot fail: the flag exists
 	c.Flags().BoolVar(&f.namespaces, "namespaces", false, "with --boot: count by namespace, too")
@@ -39,6 +41,8 @@ func (f *bootFlags) add(c *cobra.Command) {
 // bundlePath is the bundle to boot from; "" without --boot.
 func (f *bootFlags) bundlePath(c *cobra.Command, cluster *inventory.Cluster, base string) (string, error) {
 	switch {
+	case f.prove:
+		return bundleToBoot(c, "--prove", f.bundle, cluster, base)
 	case !f.on && (f.bundle != "" || f.namespaces):
 		return "", &exitcode.UsageError{Err: errors.New("--bundle and --namespaces require --boot")}
 	case !f.on:
@@ -62,9 +66,17 @@ func bundleToBoot(c *cobra.Command, who, named string, cluster *inventory.Cluste
 	return filepath.Join(base, cluster.Spec.Software.Bundle), nil
 }
 
-// testRestore runs the test restore and prints its progress to standard error.
+// bootOptions print the progress of a boot to standard error. cluster may be nil.
+func bootOptions(c *cobra.Command, cluster *inventory.Cluster) boot.Options {
+	o := boot.Options{Tell: func(text string) { fmt.Fprintln(c.ErrOrStderr(), text) }}
+	if cluster != nil {
+		o.APIServerArgs = cluster.Spec.Kubeadm.ExtraArgs("apiServer")
+	}
+	return o
+}
+
+// testRestore runs the test restore.
 func testRestore(c *cobra.Command, o boot.Options) (boot.Result, error) {
-	o.Tell = func(text string) { fmt.Fprintln(c.ErrOrStderr(), text) }
 	r, err := boot.Boot(c.Context(), o)
 	if err != nil {
 		return r, fmt.Errorf("boot %s: %w", o.Backup.Path, err)

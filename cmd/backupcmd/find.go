@@ -60,7 +60,7 @@ func (f backupSet) named(name []string) (backup.Entry, error) {
 		return f.all[0], nil
 	}
 	for _, e := range f.all {
-		if filepath.Base(e.Path) == filepath.Base(name[0]) {
+		if base := filepath.Base(name[0]); base == filepath.Base(e.Path) || base == e.Name() {
 			return e, nil
 		}
 	}
@@ -80,4 +80,15 @@ func Resolve(directory, cluster, from string) string {
 func isDir(path string) bool {
 	info, err := os.Stat(path)
 	return err == nil && info.IsDir()
+}
+
+// ownerOf tells the backups of the inventory's hosts from those of a cluster that was restored to others.
+func ownerOf(cluster *inventory.Cluster) (o backup.Owner) {
+	for _, ih := range cluster.ControlPlanes() {
+		o.Masters = append(o.Masters, ih.Address)
+		for _, ip := range ih.IPs() {
+			o.Masters = append(o.Masters, ip.String())
+		}
+	}
+	return o
 }

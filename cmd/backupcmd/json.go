@@ -5,6 +5,7 @@ import (
 
 	"github.com/ha-install/ha-install/provision/backup"
 	"github.com/ha-install/ha-install/provision/boot"
+	"github.com/ha-install/ha-install/provision/quorum"
 	"github.com/ha-install/ha-install/provision/snapshot"
 	"github.com/ha-install/ha-install/provision/units"
 )
@@ -20,6 +21,7 @@ type ListOutput struct {
 type VerifyOutput struct {
 	Backups []backup.Report `json:"backups"`
 	Boot    *boot.Result    `json:"boot,omitempty"`
+	Proof   *Proof          `json:"proof,omitempty"`
 }
 
 // PruneOutput is the output of `backup prune -o json`.
@@ -58,6 +60,9 @@ type BackupRow struct {
 	// EncryptedWith names the keys that the backup's Secrets need. Older releases did not record them.
 	// It is a pointer, so that rows stay comparable.
 	EncryptedWith *[]string `json:"encryptedWith,omitempty"`
+	// History is etcd's cluster ID, which changes with each restore and recovery. Master gave the snapshot.
+	History quorum.MemberID `json:"history,omitzero"`
+	Master  string          `json:"master,omitempty"`
 }
 
 // PrunedRow is the result of pruning for one backup.

@@ -29,6 +29,8 @@ func newBackupList() *cobra.Command {
 		Long: `list shows the backups of the inventory's cluster, or those in a directory, newest
 first. VERIFIED is when the backup last passed all checks, in "backup create" or
 "backup verify". NEEDS KEY names the keys that have encrypted its Secrets.
+HISTORY is etcd's cluster ID, which changes with each restore and recovery. It tells a
+restored cluster's backups from those of the one that it came from.
 
 With --copies or --copy-to it also lists the copies at those locations and at
 spec.backup.copies. Otherwise it makes no connection.`,
@@ -70,7 +72,7 @@ func rowOf(e backup.Entry, now time.Time) BackupRow {
 	return BackupRow{
 		Path: e.Path, Cluster: m.Cluster, Time: m.Time, Age: units.Seconds(now.Sub(m.Time).Truncate(time.Second)), Bytes: m.Snapshot.Bytes,
 		Revision: m.Snapshot.Revision, Keys: m.Snapshot.Keys, Quorum: m.Quorum, Secrets: m.Keys != nil, Verified: e.Verified,
-		EncryptedWith: unlessEmpty(m.Snapshot.EncryptedWith),
+		EncryptedWith: unlessEmpty(m.Snapshot.EncryptedWith), History: m.ClusterID, Master: m.From,
 	}
 }
 
@@ -80,14 +82,15 @@ func renderBackups(out io.Writer, where string, rows []BackupRow) error {
 		return err
 	}
 	w := tabwriter.NewWriter(out, 0, 0, 2, ' ', 0)
-	fmt.Fprintln(w, "BACKUP\tCLUSTER\tAGE\tSIZE\tREVISION\tKEYS\tQUORUM\tSECRETS\tVERIFIED\tNEEDS KEY")
+	fmt.Fprintln(w, "BACKUP\tCLUSTER\tAGE\tSIZE\tREVISION\tKEYS\tQUORUM\tSECRETS\tVERIFIED\tNEEDS KEY\tHISTORY")
 	for _, r := range rows {
 		if r.Err != "" {
 			fmt.Fprintf(w, "%s\t-\t-\t-\t-\t-\t-\t-\tno: %s\n", filepath.Base(r.Path), r.Err)
 			continue
 		}
-		fmt.Fprintf(w, "%s\t%s\t%s\t%s\t%d\t%d\t%s\t%s\t%s\t%s\n", filepath.Base(r.Path), r.Cluster, format.Age(r.Age.Duration()), units.Bytes(r.Bytes), r.Revision, r.Keys,
-			yesNo(r.Quorum, "yes", "NO"), yesNo(r.Secrets, "encrypted", "none"), r.Verified.Local().Format(time.DateTime), neededKeys(r))
+		fmt.Fprintf(w, "%s\t%s\t%s\t%s\t%d\t%d\t%s\t%s\t%s\t%s\t%s\n",
+			filepath.Base(r.Path), r.Cluster, format.Age(r.Age.Duration()), units.Bytes(r.Bytes), r.Revision, r.Keys,
+			yesNo(r.Quorum, "yes", "NO"), yesNo(r.Secrets, "encrypted", "none"), r.Verified.Local().Format(time.DateTime), neededKeys(r), historyOf(r))
 	}
 	return w.Flush()
 }
@@ -157,14 +160,14 @@ func renderCopies(out io.Writer, rows []BackupRow) error {
 		return err
 	}
 	w := tabwriter.NewWriter(out, 0, 0, 2, ' ', 0)
-	fmt.Fprintln(w, "BACKUP\tAGE\tSIZE\tREVISION\tKEYS\tQUORUM\tSECRETS")
+	fmt.Fprintln(w, "BACKUP\tAGE\tSIZE\tREVISION\tKEYS\tQUORUM\tSECRETS\tHISTORY")
 	for _, r := range rows {
 		if r.Err != "" {
 			fmt.Fprintf(w, "%s\t-\t-\t-\t-\t-\tno: %s\n", path.Base(r.Path), r.Err)
 			continue
 		}
-		fmt.Fprintf(w, "%s\t%s\t%s\t%d\t%d\t%s\t%s\n", path.Base(r.Path), format.Age(r.Age.Duration()), units.Bytes(r.Bytes), r.Revision, r.Keys,
-			yesNo(r.Quorum, "yes", "NO"), yesNo(r.Secrets, "encrypted", "none"))
+		fmt.Fprintf(w, "%s\t%s\t%s\t%d\t%d\t%s\t%s\t%s\n", path.Base(r.Path), format.Age(r.Age.Duration()), units.Bytes(r.Bytes), r.Revision, r.Keys,
+			yesNo(r.Quorum, "yes", "NO"), yesNo(r.Secrets, "encrypted", "none"), historyOf(r))
 	}
 	return w.Flush()
 }
@@ -181,4 +184,12 @@ func neededKeys(r BackupRow) string {
 		return "-"
 	}
 	return strings.Join(*r.EncryptedWith, ",")
+}
+
+// historyOf names a master too, by which a person recognizes the cluster.
+func historyOf(r BackupRow) string {
+	if r.History == 0 {
+		return "-"
+	}
+	return fmt.Sprintf("%s (%s)", r.History, r.Master)
 }

@@ -11,6 +11,7 @@ import (
 	"strings"
 	"text/tabwriter"
 
+	"filippo.io/age"
 	"github.com/spf13/cobra"
 	"k8s.io/client-go/rest"
 
@@ -22,6 +23,7 @@ import (
 	"github.com/ha-install/ha-install/provision/backup"
 	"github.com/ha-install/ha-install/provision/boot"
 	"github.com/ha-install/ha-install/provision/objects"
+	"github.com/ha-install/ha-install/provision/objects/stored"
 	"github.com/ha-install/ha-install/provision/session"
 	"github.com/ha-install/ha-install/provision/snapshot"
 )
@@ -37,19 +39,23 @@ resource definitions that the objects need come along.
 
 Unless named, these stay out: events, leases, what controllers make again (such as a
 Deployment's pods), and finished Jobs, which would run again. Manifests have no UIDs,
-owner references, finalizers, status or cluster IPs. Backups hold no volume contents.`
+owner references, finalizers, status or cluster IPs. Backups hold no volume contents.
+
+` + beforeDeletionHelp
 
 // ObjectFlags select objects in a backup.
 type ObjectFlags struct {
 	from, directory, identity, phrase, bundle string
 	namespaces                                []string
 	copies                                    CopyFlags
+	beforeDeletion, listsDeleted              bool
 }
 
 // Add adds the flags to c. directory names the flag for the backups' directory.
 func (f *ObjectFlags) Add(c *cobra.Command, directory string) {
 	flags := c.Flags()
 	flags.StringVar(&f.from, "from", "", "the backup's directory or name, or the URL of a copy")
+	flags.BoolVar(&f.beforeDeletion, "before-deletion", false, "take the selection as it was just before it was deleted; this needs no backup")
 	flags.StringVar(&f.directory, directory, "", `directory of the backups (default "backups" beside the inventory)`)
 	flags.StringSliceVarP(&f.namespaces, "namespace", "n", nil, "select in this namespace; repeatable")
 	flags.StringVar(&f.identity, "identity", "", "age identity file that decrypts the backup's keys")
@@ -62,9 +68,11 @@ func (f *ObjectFlags) Add(c *cobra.Command, directory string) {
 // Check validates the flags. selects demands a selection.
 func (f *ObjectFlags) Check(names []string, selects bool) error {
 	switch {
-	case f.from == "":
-		return &exitcode.UsageError{Err: errors.New("--from is missing: name a backup; ha-install backup list INVENTORY lists them")}
-	case selects && len(names)+len(f.namespaces) == 0:
+	case f.listsDeleted && len(names) > 0:
+		return &exitcode.UsageError{Err: errors.New("--deleted takes no KIND or NAME; --namespace narrows its list")}
+	case f.from == "" && !f.beforeDeletion && !f.listsDeleted:
+		return &exitcode.UsageError{Err: errors.New("--from is missing: name a backup, or give --before-deletion; ha-install backup list INVENTORY lists them")}
+	case (selects || f.beforeDeletion) && len(names)+len(f.namespaces) == 0:
 		return &exitcode.UsageError{Err: errors.New("nothing is selected: give --namespace, or KIND/NAME")}
 	}
 	return nil
@@ -72,15 +80,46 @@ func (f *ObjectFlags) Check(names []string, selects bool) error {
 
 // Read boots the backup and selects from it. It also returns the backup's name. cluster may be nil.
 func (f *ObjectFlags) Read(c *cobra.Command, cluster *inventory.Cluster, base string, names []string) (set objects.Set, name string, err error) {
-	o := boot.Options{Tell: func(text string) { fmt.Fprintln(c.ErrOrStderr(), text) }}
-	if o.Openers, err = backup.LoadIdentities(f.identity, f.phrase); err != nil {
+	openers, err := backup.LoadIdentities(f.identity, f.phrase)
+	if err != nil {
 		return set, "", &exitcode.UsageError{Err: err}
 	}
-	if o.Backup, err = f.verified(c, cluster, base, backup.Expected{Openers: o.Openers}); err != nil {
+	e, err := f.verified(c, cluster, base, backup.Expected{Openers: openers})
+	if err != nil {
 		return set, "", err
 	}
+	set, err = f.read(c, cluster, base, e, openers, objects.Selection{Namespaces: f.namespaces, Names: names})
+	return set, e.Name(), err
+}
+
+// read selects from a verified backup.
+func (f *ObjectFlags) read(
+	c *cobra.Command, cluster *inventory.Cluster, base string, e backup.Entry, openers []age.Identity, selection objects.Selection,
+) (set objects.Set, err error) {
+	o := bootOptions(c, cluster)
+	o.Backup, o.Openers = e, openers
+	if stored.Narrows(selection) {
+		if o.Values, err = extract(c.Context(), e, selection); err != nil {
+			return set, err
+		}
+	}
+	return f.boot(c, cluster, base, o, selection)
+}
+
+// extract reads the part of a backup that a selection needs.
+func extract(ctx context.Context, e backup.Entry, selection objects.Selection) (map[string][]byte, error) {
+	file := filepath.Join(e.Path, backup.SnapshotFile)
+	prefix, err := backup.StoragePrefix(file, backup.DefaultPrefix)
+	if err != nil {
+		return nil, err
+	}
+	return stored.Extract(ctx, stored.InSnapshot(file), prefix, selection)
+}
+
+// boot selects through an API server on this machine.
+func (f *ObjectFlags) boot(c *cobra.Command, cluster *inventory.Cluster, base string, o boot.Options, selection objects.Selection) (set objects.Set, err error) {
 	if o.Bundle, err = bundleToBoot(c, "reading a backup", f.bundle, cluster, base); err != nil {
-		return set, "", err
+		return set, err
 	}
 	if cluster != nil && (len(o.Openers) == 0 || o.Backup.Manifest.Keys == nil) {
 		s := session.ConnectAsync(c.Context(), cluster, base, cli.Dial(c.Context()))
@@ -90,11 +129,11 @@ func (f *ObjectFlags) Read(c *cobra.Command, cluster *inventory.Cluster, base st
 	err = boot.Serve(c.Context(), o, func(ctx context.Context, config *rest.Config) error {
 		source, err := objects.Open(ctx, config)
 		if err == nil {
-			set, err = objects.Select(ctx, source, objects.Selection{Namespaces: f.namespaces, Names: names})
+			set, err = objects.Select(ctx, source, selection)
 		}
 		return err
 	})
-	return set, filepath.Base(o.Backup.Path), err
+	return set, err
 }
 
 func (f *ObjectFlags) verified(c *cobra.Command, cluster *inventory.Cluster, base string, want backup.Expected) (backup.Entry, error) {
@@ -121,41 +160,65 @@ func newBackupObjects() *cobra.Command {
 	var f ObjectFlags
 	var output, file string
 	c := &cobra.Command{
-		Use:   "objects [INVENTORY] --from BACKUP [KIND[/NAME]...]",
-		Short: "List a backup's objects, or write them as manifests",
-		Long:  "objects lists what a backup holds. With -o yaml, -o json or --file it writes\nmanifests that kubectl can apply, Secrets included. It changes no host.\nWithout an inventory it needs --bundle.\n\n" + ObjectsHelp,
+		Use:   "objects [INVENTORY] [--from BACKUP] [--before-deletion] [--deleted] [KIND[/NAME]...]",
+		Short: "List a backup's objects or what was deleted, or write manifests",
+		Long: "objects lists what a backup holds. With -o yaml, -o json or --file it writes\nmanifests that kubectl can apply, Secrets included. " +
+			"It changes no host.\nWithout an inventory it needs --bundle.\n\n" + deletedHelp + "\n\n" + ObjectsHelp,
 		Example: `  ha-install backup objects --from 2026-11-23T04-26-01Z inventory.yaml
   ha-install backup objects --from 2026-11-23T04-26-01Z -n shop --file shop.yaml inventory.yaml
-  ha-install backup objects --from 2026-11-23T04-26-01Z -n shop -o yaml inventory.yaml deploy/web`,
+  ha-install backup objects --from 2026-11-23T04-26-01Z -n shop -o yaml inventory.yaml deploy/web
+  ha-install backup objects --deleted inventory.yaml`,
 	}
 	f.Add(c, "directory")
 	cli.OutputFlag(c, &output, "text", "yaml", "json")
 	c.Flags().StringVar(&file, "file", "", "write the manifests to this new file, which only you can read")
-	c.RunE = func(c *cobra.Command, args []string) (err error) {
-		if err := f.Check(args, false); err != nil {
+	c.Flags().BoolVar(&f.listsDeleted, "deleted", false, "list what was deleted, and when")
+	c.MarkFlagsMutuallyExclusive("deleted", "before-deletion")
+	c.MarkFlagsMutuallyExclusive("deleted", "file")
+	c.RunE = func(c *cobra.Command, args []string) error { return f.export(c, args, output, file) }
+	return c
+}
+
+// export is the run of `backup objects`.
+func (f *ObjectFlags) export(c *cobra.Command, args []string, output, file string) (err error) {
+	var inventoryFile string
+	if len(args) > 0 && isInventory(args[0]) {
+		inventoryFile, args = args[0], args[1:]
+	}
+	if err := f.Check(args, false); err != nil {
+		return err
+	}
+	if _, err := os.Lstat(file); err == nil {
+		return &exitcode.UsageError{Err: fmt.Errorf("--file: %s exists; name a new file", file)}
+	}
+	if f.listsDeleted && output == "yaml" {
+		return &exitcode.UsageError{Err: errors.New("--deleted prints text or json; --before-deletion writes manifests")}
+	}
+	var cluster *inventory.Cluster
+	var base string
+	if inventoryFile != "" {
+		if cluster, base, err = cli.Load(c, inventoryFile); err != nil {
 			return err
 		}
-		if _, err := os.Lstat(file); err == nil {
-			return &exitcode.UsageError{Err: fmt.Errorf("--file: %s exists; name a new file", file)}
-		}
-		var cluster *inventory.Cluster
-		var base string
-		if len(args) > 0 && isInventory(args[0]) {
-			if cluster, base, err = cli.Load(c, args[0]); err != nil {
-				return err
-			}
-			args = args[1:]
-		}
-		set, _, err := f.Read(c, cluster, base, args)
+	}
+	if f.listsDeleted {
+		search, err := f.newSearch(c, cluster, base, nil)
 		if err != nil {
 			return err
 		}
-		for _, note := range set.Notes {
-			fmt.Fprintln(c.ErrOrStderr(), note)
-		}
-		return writeObjects(redact.Unwrap(c.OutOrStdout()), set, output, file)
+		return search.listDeleted(c.Context(), c.OutOrStdout(), output)
 	}
-	return c
+	selected, err := f.Select(c, cluster, base, args)
+	if err != nil {
+		return err
+	}
+	if selected.Moment != "" {
+		fmt.Fprintln(c.ErrOrStderr(), selected.Moment)
+	}
+	for _, note := range selected.Set.Notes {
+		fmt.Fprintln(c.ErrOrStderr(), note)
+	}
+	return writeObjects(redact.Unwrap(c.OutOrStdout()), selected.Set, output, file)
 }
 
 // isInventory tells a file from a KIND/NAME.

@@ -6,6 +6,7 @@ import (
 	"io"
 	"path"
 	"path/filepath"
+	"strings"
 	"text/tabwriter"
 	"time"
 
@@ -16,18 +17,11 @@ import (
 	"github.com/ha-install/ha-install/cmd/format"
 	"github.com/ha-install/ha-install/inventory"
 	"github.com/ha-install/ha-install/provision/backup"
+	"github.com/ha-install/ha-install/provision/quorum"
 	"github.com/ha-install/ha-install/provision/snapshot"
 )
 
-func newBackupPrune() *cobra.Command {
-	var output, directory string
-	var keep, days int
-	var dry bool
-	var copyTo CopyFlags
-	c := cli.InventoryArg(&cobra.Command{
-		Use:   "prune INVENTORY",
-		Short: "Delete old backups, but never the newest intact one",
-		Long: `prune deletes the cluster's backups that neither --keep nor --keep-days retains.
+const pruneHelp = `prune deletes the cluster's backups that neither --keep nor --keep-days retains.
 It prints the result and the reason for each backup.
 
 A backup counts as kept only if it passes verification now. A damaged backup is
@@ -36,7 +30,38 @@ kept; if none is intact, nothing is deleted. prune deletes a directory only if i
 manifest names this cluster and it holds no other files.
 
 The same rule applies separately at each location in spec.backup.copies and
---copy-to. There, prune verifies the newest copy by reading all of it, and keeps it.`,
+--copy-to. There, prune verifies the newest copy by reading all of it, and keeps it.
+
+Each restore and recovery begins a new history, which "backup list" shows. prune leaves
+the backups of a cluster on other hosts alone, even if it has the same name and CA. At a
+location, it also leaves the earlier histories of these hosts. --history includes one.`
+
+// historiesFlag holds cluster IDs.
+type historiesFlag []quorum.MemberID
+
+func (h *historiesFlag) Type() string { return "ID" }
+
+func (h *historiesFlag) String() string { return strings.Trim(fmt.Sprint([]quorum.MemberID(*h)), "[]") }
+
+func (h *historiesFlag) Set(text string) error {
+	var id quorum.MemberID
+	if id.UnmarshalText([]byte(text)) != nil {
+		return errors.New("want an ID from the column HISTORY of backup list")
+	}
+	*h = append(*h, id)
+	return nil
+}
+
+func newBackupPrune() *cobra.Command {
+	var output, directory string
+	var keep, days int
+	var dry bool
+	var histories historiesFlag
+	var copyTo CopyFlags
+	c := cli.InventoryArg(&cobra.Command{
+		Use:   "prune INVENTORY",
+		Short: "Delete old backups, but never the newest intact one",
+		Long:  pruneHelp,
 		Example: `  ha-install backup prune --keep 7 --keep-days 30 inventory.yaml
   ha-install backup prune --keep 3 --dry-run inventory.yaml`,
 	})
@@ -45,6 +70,7 @@ The same rule applies separately at each location in spec.backup.copies and
 	c.Flags().IntVar(&keep, "keep", 0, "keep this many of the newest backups")
 	c.Flags().IntVar(&days, "keep-days", 0, "keep backups younger than this many days")
 	c.Flags().BoolVar(&dry, "dry-run", false, "only show what would be deleted")
+	c.Flags().Var(&histories, "history", "also count and delete the backups of this history; repeatable")
 	c.MarkFlagsOneRequired("keep", "keep-days")
 	copyTo.add(c)
 	c.RunE = func(c *cobra.Command, args []string) error {
@@ -57,7 +83,9 @@ The same rule applies separately at each location in spec.backup.copies and
 		}
 		store := backup.In(BackupDirectory(base, directory), cluster.Metadata.Name)
 		rule := backup.Rule{Keep: keep, Younger: time.Duration(days) * 24 * time.Hour}
-		fates, err := store.PlanPrune(c.Context(), cluster.Metadata.Name, rule, time.Now())
+		owner := ownerOf(cluster)
+		owner.Also = histories
+		fates, err := store.PlanPruneOf(c.Context(), owner, cluster.Metadata.Name, rule, time.Now())
 		if err != nil {
 			return err
 		}
@@ -66,7 +94,7 @@ The same rule applies separately at each location in spec.backup.copies and
 			return err
 		}
 		rows, err := prune(store, fates, dry)
-		copied, failed := pruneCopies(c, cluster, base, elsewhere, rule, dry)
+		copied, failed := pruneCopies(c, cluster, base, owner, elsewhere, rule, dry)
 		err = errors.Join(err, failed)
 		if output == "json" {
 			return errors.Join(err, format.WriteJSON(c.OutOrStdout(), PruneOutput{Directory: store.Dir(), DryRun: dry, Backups: rows, Copies: copied}))
@@ -112,12 +140,14 @@ func renderPruned(out io.Writer, where string, rows []PrunedRow) error {
 }
 
 // pruneCopies applies the retention rule at every copy location.
-func pruneCopies(c *cobra.Command, cluster *inventory.Cluster, base string, o snapshot.CopyOptions, rule backup.Rule, dry bool) ([]prunedCopyRow, error) {
+func pruneCopies(
+	c *cobra.Command, cluster *inventory.Cluster, base string, owner backup.Owner, o snapshot.CopyOptions, rule backup.Rule, dry bool,
+) ([]prunedCopyRow, error) {
 	s, end := connectForCopies(c.Context(), cluster, base, o)
 	defer end()
 	rows := []prunedCopyRow{}
 	var failed error
-	for _, p := range snapshot.PruneCopies(c.Context(), s, o, rule, time.Now(), dry) {
+	for _, p := range snapshot.PruneCopiesOf(c.Context(), s, owner, o, rule, time.Now(), dry) {
 		if p.Err != nil {
 			failed = errors.Join(failed, fmt.Errorf("%w was not pruned: %w", exitcode.ErrCopies, p.Err))
 		}

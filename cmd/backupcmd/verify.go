@@ -37,60 +37,79 @@ verify only compares their checksum.
 
 ` + bootHelp + `
 
+` + proveHelp + `
+
 The exit code is 15 if a backup is damaged.`
 
 func newBackupVerify() *cobra.Command {
-	var output, directory, identity, phrase string
-	var all, offline bool
-	var boots bootFlags
+	var f verifyFlags
 	c := inventoryOrBackups(&cobra.Command{
 		Use:   "verify INVENTORY|DIRECTORY",
 		Short: "Check that backups are intact",
 		Long:  verifyHelp,
 		Example: `  ha-install backup verify inventory.yaml
   ha-install backup verify --boot --identity key.txt inventory.yaml
+  ha-install backup verify --prove --identity key.txt inventory.yaml
   ha-install backup verify --identity key.txt /srv/backups/prod/2026-11-23T04-05-06Z`,
 	})
-	cli.OutputFlag(c, &output, "text", "json")
-	directoryFlag(c, &directory)
-	c.Flags().BoolVar(&all, "all", false, "verify all backups of the inventory's cluster, not only the newest")
-	c.Flags().BoolVar(&offline, "offline", false, "do not contact any host")
-	c.Flags().StringVar(&identity, "identity", "", "decrypt and check the keys with the age identities (AGE-SECRET-KEY-1...) in this file")
-	c.Flags().StringVar(&phrase, "passphrase-file", "", "decrypt and check the keys with the passphrase in the first line of this file")
-	boots.add(c)
-	c.RunE = func(c *cobra.Command, args []string) error {
-		openers, err := backup.LoadIdentities(identity, phrase)
-		if err != nil {
-			return &exitcode.UsageError{Err: err}
-		}
-		f, err := findBackups(c, args[0], directory)
-		if err == nil {
-			err = f.requireAny()
-		}
-		if err != nil {
-			return err
-		}
-		bundle, err := boots.bundlePath(c, f.cluster, f.base)
-		if err != nil {
-			return err
-		}
-		want := backup.Expected{Openers: openers}
-		if f.cluster != nil {
-			want.Cluster = f.cluster.Metadata.Name
-			if !all {
-				f.all = f.all[:1]
-			}
-			if !offline {
-				want.CASHA256, want.FormerCAs = fingerprints(c, f)
-			}
-		}
-		reports, err := verifyAll(c.Context(), f.all, want)
-		if err != nil {
-			return err
-		}
-		return reportVerified(c, output, reports, boots, boot.Options{Backup: f.all[0], Bundle: bundle, Openers: openers})
-	}
+	cli.OutputFlag(c, &f.output, "text", "json")
+	directoryFlag(c, &f.directory)
+	c.Flags().BoolVar(&f.all, "all", false, "verify all backups of the inventory's cluster, not only the newest")
+	c.Flags().BoolVar(&f.offline, "offline", false, "do not contact any host")
+	c.Flags().StringVar(&f.identity, "identity", "", "decrypt and check the keys with the age identities (AGE-SECRET-KEY-1...) in this file")
+	c.Flags().StringVar(&f.phrase, "passphrase-file", "", "decrypt and check the keys with the passphrase in the first line of this file")
+	f.boots.add(c)
+	c.MarkFlagsMutuallyExclusive("prove", "all")
+	c.RunE = f.run
 	return c
+}
+
+type verifyFlags struct {
+	output, directory, identity, phrase string
+	all, offline                        bool
+	boots                               bootFlags
+}
+
+func (f *verifyFlags) run(c *cobra.Command, args []string) error {
+	openers, err := backup.LoadIdentities(f.identity, f.phrase)
+	if err == nil && f.boots.prove && len(openers) == 0 {
+		err = errors.New("--prove needs --identity or --passphrase-file, because a restore to new hosts needs the backup's keys")
+	}
+	if err != nil {
+		return &exitcode.UsageError{Err: err}
+	}
+	set, err := findBackups(c, args[0], f.directory)
+	if err == nil && !f.boots.prove {
+		err = set.requireAny()
+	}
+	if err != nil {
+		return err
+	}
+	newest := bootOptions(c, set.cluster)
+	newest.Openers = openers
+	if newest.Bundle, err = f.boots.bundlePath(c, set.cluster, set.base); err != nil {
+		return err
+	}
+	want := backup.Expected{Openers: openers}
+	if set.cluster != nil {
+		want.Cluster = set.cluster.Metadata.Name
+	}
+	if set.cluster != nil && !f.offline {
+		want.CASHA256, want.FormerCAs = fingerprints(c, set)
+	}
+	if f.boots.prove {
+		proof := &proofRun{c: c, set: set, want: want, offline: f.offline, boot: newest}
+		return proof.prove(f.output, f.boots.namespaces)
+	}
+	if set.cluster != nil && !f.all {
+		set.all = set.all[:1]
+	}
+	reports, err := verifyAll(c.Context(), set.all, want)
+	if err != nil {
+		return err
+	}
+	newest.Backup = set.all[0]
+	return reportVerified(c, f.output, reports, f.boots, newest)
 }
 
 // reportVerified prints the reports. With --boot it test-restores the newest backup, if

@@ -169,17 +169,25 @@ func openFromMaster(ctx context.Context, to templates.ScheduledCopy) (*copies.Pl
 	return copies.OnServer(ctx, c, config)
 }
 
-// scheduledBySameCluster selects the copies that retention applies to: this cluster's
-// scheduled backups. Copies that an operator sent are kept.
-func scheduledBySameCluster(made backup.Manifest) func(backup.Manifest) bool {
-	return func(m backup.Manifest) bool { return m.Scheduled && m.CASHA256 == made.CASHA256 }
+// scheduledInSameHistory selects the copies that retention applies to at a destination. Copies that an operator
+// sent are kept. So are those of another history: the cluster that this one was restored from may still run.
+func scheduledInSameHistory(made backup.Manifest) func(backup.Manifest) bool {
+	return func(m backup.Manifest) bool { return m.Scheduled && m.SameHistory(made) }
+}
+
+// scheduledOnSameMasters selects the copies that retention applies to on a master. Those from before a restore in place
+// or a recovery expire too, or they would fill its disk. The directory may be a mount that other hosts share.
+func scheduledOnSameMasters(made backup.Manifest) func(backup.Manifest) bool {
+	return func(m backup.Manifest) bool {
+		return m.Scheduled && m.CASHA256 == made.CASHA256 && (m.SameHistory(made) || m.RanOn(made.PeerAddresses()))
+	}
 }
 
 // pruneLocation applies the retention count at a location whose new copy was just read back.
 func (c *scheduledCopier) pruneLocation(ctx context.Context, p *copies.Place, name string) {
 	pruned, err := snapshot.PruneAt(ctx, p, c.Config.Cluster, snapshot.PruneOptions{
 		Rule: backup.Rule{Keep: c.Config.Keep}, Now: c.Now(),
-		Only: scheduledBySameCluster(c.made), Verified: name,
+		Only: scheduledInSameHistory(c.made), Verified: name,
 	})
 	for _, one := range pruned {
 		err = errors.Join(err, one.Err)
@@ -239,7 +247,7 @@ func (t ScheduledRun) Receive(ctx context.Context, conn net.Conn) error {
 	return relay.Receiver{
 		Cluster: t.Config.Cluster, CASHA256: t.master().CAFingerprint(ctx), Directories: t.Config.ReceivesIn(), Root: t.Root, Spare: backupHeadroom,
 		Took: func(ctx context.Context, store backup.Store, e backup.Entry) error {
-			return t.pruneStore(ctx, store, e.Path, scheduledBySameCluster(e.Manifest))
+			return t.pruneStore(ctx, store, e.Path, scheduledOnSameMasters(e.Manifest))
 		},
 	}.Serve(ctx, conn, cfg)
 }

@@ -4,6 +4,8 @@ import (
 	"path"
 	"slices"
 	"strings"
+
+	"github.com/ha-install/ha-install/inventory"
 )
 
 // DefaultPrefix is where an API server stores its objects in etcd, unless --etcd-prefix says otherwise.
@@ -32,6 +34,17 @@ func PrefixIn(records map[string][]byte, expected string) string {
 		return expected
 	}
 	return slices.Min(prefixes)
+}
+
+// PrefixOf returns the prefix of API servers that have these flags.
+func PrefixOf(args []inventory.Arg) string {
+	prefix := DefaultPrefix
+	for _, arg := range args {
+		if arg.Name == "etcd-prefix" {
+			prefix = CleanPrefix(arg.Value)
+		}
+	}
+	return prefix
 }
 
 // CleanPrefix spells a value of --etcd-prefix as the keys do.

@@ -27,6 +27,12 @@ type PruneDecision struct {
 // kept, and is removed only if it is older than the kept ones. The newest intact
 // backup is always kept. If none is intact, all are kept.
 func Decide(all []Entry, cluster string, r Rule, now time.Time, whole func(Entry) bool) []PruneDecision {
+	return DecideAmong(all, nil, cluster, r, now, whole)
+}
+
+// DecideAmong is Decide for the backups of some histories, which ours selects; nil selects all. The others neither
+// count nor go.
+func DecideAmong(all []Entry, ours func(Manifest) bool, cluster string, r Rule, now time.Time, whole func(Entry) bool) []PruneDecision {
 	fates := make([]PruneDecision, len(all))
 	kept := 0 // intact ones
 	for i, e := range all {
@@ -37,6 +43,10 @@ func Decide(all []Entry, cluster string, r Rule, now time.Time, whole func(Entry
 			f.Why = "its manifest is invalid: " + e.Err.Error()
 		case e.Manifest.Cluster != cluster:
 			f.Why = "it belongs to cluster " + e.Manifest.Cluster
+		case e.renamed():
+			f.Why = "it was renamed, so it stays until you delete it"
+		case ours != nil && !ours(e.Manifest):
+			f.Why = fmt.Sprintf("it belongs to another history; --history %s prunes that too", e.Manifest.ClusterID)
 		case (kept == 0 || kept < r.Keep) && !whole(e):
 			f.Why = "it is damaged, and newer than the kept backups"
 		case kept < r.Keep:
@@ -65,11 +75,20 @@ func inDays(d time.Duration) string {
 
 // PlanPrune runs Decide on the store's backups. It removes nothing.
 func (s Store) PlanPrune(ctx context.Context, cluster string, r Rule, now time.Time) ([]PruneDecision, error) {
+	return s.planPrune(ctx, cluster, r, now, func([]Entry) func(Manifest) bool { return nil })
+}
+
+// PlanPruneOf is PlanPrune for the histories of one owner.
+func (s Store) PlanPruneOf(ctx context.Context, o Owner, cluster string, r Rule, now time.Time) ([]PruneDecision, error) {
+	return s.planPrune(ctx, cluster, r, now, o.Past)
+}
+
+func (s Store) planPrune(ctx context.Context, cluster string, r Rule, now time.Time, ours func([]Entry) func(Manifest) bool) ([]PruneDecision, error) {
 	all, err := s.List()
 	if err != nil {
 		return nil, err
 	}
-	fates := Decide(all, cluster, r, now, func(e Entry) bool {
+	fates := DecideAmong(all, ours(all), cluster, r, now, func(e Entry) bool {
 		report, verifying := Verify(ctx, e.Path, Expected{Cluster: cluster})
 		err = errors.Join(err, verifying)
 		return report.Whole

@@ -115,13 +115,26 @@ func (s Store) List() ([]Entry, error) {
 	}
 	var all []Entry
 	for _, d := range names {
-		if _, err := time.Parse(nameLayout, d.Name()); err == nil && d.IsDir() {
-			all = append(all, Read(filepath.Join(s.dir, d.Name())))
+		if !d.IsDir() || strings.HasPrefix(d.Name(), ".") {
+			continue
+		}
+		if e := Read(filepath.Join(s.dir, d.Name())); IsName(d.Name()) || e.Manifest.Kind == Kind {
+			all = append(all, e)
 		}
 	}
-	slices.SortFunc(all, func(a, b Entry) int { return cmp.Compare(filepath.Base(b.Path), filepath.Base(a.Path)) })
+	slices.SortStableFunc(all, func(a, b Entry) int { return cmp.Compare(b.Name(), a.Name()) })
 	return all, nil
 }
+
+// Name returns the backup's original name, which is its time. Its directory may have been renamed since.
+func (e Entry) Name() string {
+	if e.renamed() {
+		return Name(e.Manifest.Time)
+	}
+	return filepath.Base(e.Path)
+}
+
+func (e Entry) renamed() bool { return !IsName(filepath.Base(e.Path)) && !e.Manifest.Time.IsZero() }
 
 // Read reads the manifest of the backup in a directory.
 func Read(dir string) Entry { return readAs(dir, filepath.Base(filepath.Clean(dir))) }
@@ -133,8 +146,8 @@ func readAs(dir, name string) Entry {
 	if err == nil {
 		e.Manifest, err = decode(data)
 	}
-	if err == nil && Name(e.Manifest.Time) != name {
-		err = fmt.Errorf("its original name is %s: the directory was renamed", Name(e.Manifest.Time))
+	if err == nil && IsName(name) && Name(e.Manifest.Time) != name { // any other name is free, but this one would mislead
+		err = fmt.Errorf("its original name is %s: the directory was renamed to another time", Name(e.Manifest.Time))
 	}
 	e.Err, e.Verified = err, e.Manifest.Time
 	var v verification

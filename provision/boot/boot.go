@@ -1,6 +1,7 @@
 // Package boot tests a backup without touching a cluster. It restores the backup into a
 // local scratch directory and starts etcd and an API server from a bundle. They listen on
-// loopback with throwaway keys. It then counts the objects that they serve.
+// loopback with throwaway keys, and call nobody. It then compares the objects that they
+// serve with those that are stored.
 package boot
 
 import (
@@ -10,18 +11,21 @@ import (
 	"errors"
 	"fmt"
 	"net"
-	"net/http"
 	"os"
 	"path/filepath"
 	"runtime"
+	"slices"
 	"time"
 
 	"filippo.io/age"
 	"k8s.io/apimachinery/pkg/util/version"
 	"k8s.io/client-go/rest"
 
+	"github.com/ha-install/ha-install/inventory"
 	"github.com/ha-install/ha-install/provision/backup"
 	"github.com/ha-install/ha-install/provision/bundle"
+	"github.com/ha-install/ha-install/provision/internal/diskspace"
+	"github.com/ha-install/ha-install/provision/objects"
 	"github.com/ha-install/ha-install/provision/units"
 	"github.com/ha-install/ha-install/templates"
 )
@@ -33,15 +37,13 @@ type Options struct {
 	Openers []age.Identity
 	// Encryption is the cluster's encryption-at-rest configuration, for a backup whose keys stay closed.
 	Encryption []byte
-	Scratch    string // parent of the scratch directory; "" means os.TempDir
+	Scratch    string // parent of the scratch directory; "" means the first temporary directory that is large enough
 	Tell       func(string)
+	// Values, if not nil, are all that etcd gets, by key. The snapshot is then neither read nor copied.
+	Values map[string][]byte
+	// APIServerArgs are the inventory's. They count if the backup's own cannot be read.
+	APIServerArgs []inventory.Arg
 }
-
-// Timeout and interval for readiness. etcd starts slowly on a large database.
-const (
-	readyBudget = 3 * time.Minute
-	poll        = 200 * time.Millisecond
-)
 
 // drill is the state of one Boot call.
 type drill struct {
@@ -55,8 +57,8 @@ type drill struct {
 	// key is unavailable; encrypted resources are then unreadable.
 	encryption string
 	sealed     bool
-	// storageFlags tell the API server where the snapshot has its objects.
-	storageFlags []string
+	prefix     string   // of the objects' keys
+	settings   []string // the cluster's own flags for the API server
 }
 
 // Boot restores the backup, starts the components, counts objects and cleans up. If this
@@ -76,12 +78,12 @@ func Serve(ctx context.Context, o Options, use func(context.Context, *rest.Confi
 }
 
 func (d *drill) run(ctx context.Context, use func(context.Context) error) (err error) {
-	if d.dir, err = newScratch(d.Scratch); err != nil {
+	if d.dir, err = scratchFor(d.Scratch, programBytes+diskspace.ForCopy(d.databaseBytes())); err != nil {
 		return err
 	}
 	defer func() { err = errors.Join(err, d.dir.remove()) }()
 	defer d.stop()
-	for _, do := range []func(context.Context) error{d.unpack, d.restore, d.findPrefix, d.openKeys, d.startEtcd, d.startAPI, use} {
+	for _, do := range []func(context.Context) error{d.unpack, d.restore, d.readSettings, d.openKeys, d.startEtcd, d.load, d.startAPI, use} {
 		if err := do(ctx); err != nil {
 			return err
 		}
@@ -124,6 +126,9 @@ func (d *drill) unpack(ctx context.Context) error {
 	}
 	d.Tell(fmt.Sprintf("unpacking etcd and kube-apiserver %s of %s", m.KubernetesVersion, filepath.Base(d.Bundle)))
 	for _, name := range []string{"etcdutl", "etcd", "kube-apiserver"} {
+		if name == "etcdutl" && d.Values != nil {
+			continue
+		}
 		version, err := extractProgram(ctx, b, name, d.dir.at(name))
 		if err != nil {
 			return fmt.Errorf("bundle %s: %s: %w", d.Bundle, name, err)
@@ -158,6 +163,9 @@ func checkVersionSkew(of, with string) error {
 
 // restore creates an etcd data directory from the snapshot.
 func (d *drill) restore(ctx context.Context) error {
+	if d.Values != nil {
+		return nil
+	}
 	d.Tell(fmt.Sprintf("restoring %s into %s", units.Bytes(d.Backup.Manifest.Snapshot.Bytes), d.dir.path))
 	began := time.Now()
 	p, err := start(d.dir, "etcdutl", "snapshot", "restore", filepath.Join(d.Backup.Path, backup.SnapshotFile),
@@ -166,14 +174,6 @@ func (d *drill) restore(ctx context.Context) error {
 		err = p.wait(ctx)
 	}
 	d.result.Restore = since(began)
-	return err
-}
-
-func (d *drill) findPrefix(context.Context) error {
-	prefix, err := backup.StoragePrefix(filepath.Join(d.Backup.Path, backup.SnapshotFile), backup.DefaultPrefix)
-	if prefix != backup.DefaultPrefix {
-		d.storageFlags = []string{"--etcd-prefix", prefix + "/"}
-	}
 	return err
 }
 
@@ -188,7 +188,7 @@ func (d *drill) startEtcd(ctx context.Context) error {
 		"--listen-client-urls", client, "--advertise-client-urls", client, "--listen-peer-urls", peer,
 		"--cert-file", d.keys.cert, "--key-file", d.keys.key, "--trusted-ca-file", d.keys.ca, "--client-cert-auth",
 		"--peer-cert-file", d.keys.cert, "--peer-key-file", d.keys.key, "--peer-trusted-ca-file", d.keys.ca, "--peer-client-cert-auth",
-		"--unsafe-no-fsync", "--quota-backend-bytes", fmt.Sprint(16<<30), "--log-level", "warn")
+		"--unsafe-no-fsync", "--quota-backend-bytes", fmt.Sprint(16<<30), "--max-request-bytes", fmt.Sprint(maxRequestBytes), "--log-level", "warn")
 	if err != nil {
 		return err
 	}
@@ -203,7 +203,12 @@ func (d *drill) startAPI(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+	egress, err := d.writeNoEgress()
+	if err != nil {
+		return err
+	}
 	args := []string{
+		"--etcd-prefix", d.prefix + "/", "--egress-selector-config-file", egress,
 		"--etcd-servers", "https://" + k.etcd, "--etcd-cafile", k.ca, "--etcd-certfile", k.cert, "--etcd-keyfile", k.key,
 		"--bind-address", host, "--advertise-address", host, "--secure-port", port, "--tls-cert-file", k.cert, "--tls-private-key-file", k.key,
 		"--client-ca-file", k.ca, "--authorization-mode", "RBAC", "--anonymous-auth=false", "--cert-dir", d.dir.path,
@@ -215,7 +220,7 @@ func (d *drill) startAPI(ctx context.Context) error {
 		// it cannot fill, such as Secrets without their key.
 		"--watch-cache=false",
 	}
-	args = append(args, d.storageFlags...)
+	args = append(args, d.settings...)
 	if d.encryption != "" {
 		args = append(args, "--encryption-provider-config", d.encryption)
 	}
@@ -260,47 +265,6 @@ func (d *drill) useEncryption(config []byte) error {
 	return os.WriteFile(d.encryption, config, 0o600)
 }
 
-// await polls a component until it is ready, exits or times out.
-func (d *drill) await(ctx context.Context, p *process, address, path string) error {
-	client := &http.Client{Timeout: 5 * time.Second, Transport: &http.Transport{TLSClientConfig: d.keys.client()}}
-	defer client.CloseIdleConnections()
-	budget := time.NewTimer(readyBudget)
-	defer budget.Stop()
-	next := time.NewTicker(poll)
-	defer next.Stop()
-	var last error
-	for {
-		if last = ask(ctx, client, "https://"+address+path); last == nil {
-			return nil
-		}
-		select {
-		case <-ctx.Done():
-			return ctx.Err()
-		case <-p.ended:
-			return p.failed(fmt.Errorf("it ended before it was ready: %w", p.err))
-		case <-budget.C:
-			return p.failed(fmt.Errorf("it was not ready within %s: %w", readyBudget, last))
-		case <-next.C:
-		}
-	}
-}
-
-func ask(ctx context.Context, c *http.Client, url string) error {
-	r, err := http.NewRequestWithContext(ctx, http.MethodGet, url, nil)
-	if err != nil {
-		return err
-	}
-	answer, err := c.Do(r)
-	if err != nil {
-		return err
-	}
-	answer.Body.Close()
-	if answer.StatusCode != http.StatusOK {
-		return fmt.Errorf("%s says %s", url, answer.Status)
-	}
-	return nil
-}
-
 // client returns a TLS configuration that trusts only the throwaway CA.
 func (k *keys) client() *tls.Config {
 	pool := x509.NewCertPool()
@@ -312,6 +276,9 @@ func (k *keys) client() *tls.Config {
 func (d *drill) count(ctx context.Context) error {
 	d.Tell("counting objects")
 	c := &objectCounter{since: d.began, sealed: d.sealed}
+	if source, err := objects.Open(ctx, d.config()); err == nil { // if not, the counter reports that the definitions cannot be read
+		c.custom = slices.DeleteFunc(source.Kinds(), func(k objects.Kind) bool { return !k.Custom })
+	}
 	if err := c.all(ctx, d.config()); err != nil {
 		select {
 		case <-d.api.ended:
@@ -323,5 +290,7 @@ func (d *drill) count(ctx context.Context) error {
 		}
 	}
 	d.result.Kinds, d.result.Unread, d.result.Objects = c.kinds, c.unread, c.objects
-	return nil
+	keys, err := d.storedKeys(ctx)
+	d.result.Stored, d.result.Unserved, d.result.Aggregated = int64(len(keys)), unserved(keys, c.served), c.aggregated
+	return err
 }

@@ -56,7 +56,7 @@ func source(t *testing.T, bundle string, id *age.X25519Identity) backup.Entry {
 	if err != nil {
 		t.Fatal(err)
 	}
-	d := &drill{Options: Options{Bundle: bundle, Tell: func(text string) { t.Log("source: " + text) }}, dir: dir, began: time.Now()}
+	d := &drill{Options: Options{Bundle: bundle, Tell: func(text string) { t.Log("source: " + text) }}, dir: dir, began: time.Now(), prefix: backup.DefaultPrefix}
 	d.encryption = dir.at("given.yaml")
 	if err := os.WriteFile(d.encryption, encryption, 0o600); err != nil {
 		t.Fatal(err)
@@ -139,7 +139,7 @@ func taken(t *testing.T, d *drill, encryption []byte, id *age.X25519Identity) ba
 	return backup.Read(path)
 }
 
-func objects(r Result, resource string) (int64, map[string]int64) {
+func countOf(r Result, resource string) (int64, map[string]int64) {
 	for _, k := range r.Kinds {
 		if k.Resource == resource {
 			return k.Objects, k.Namespaces
@@ -170,19 +170,19 @@ func TestBootCountsWhatWasBackedUp(t *testing.T) {
 		t.Fatal(err)
 	}
 	t.Log("\n" + table.String())
-	if n, by := objects(r, "configmaps"); by["default"] != 3 {
+	if n, by := countOf(r, "configmaps"); by["default"] != 3 {
 		t.Errorf("%d ConfigMaps %v, want 3 in default", n, by)
 	}
-	if n, by := objects(r, "secrets"); n != 1 || by["kube-system"] != 1 {
+	if n, by := countOf(r, "secrets"); n != 1 || by["kube-system"] != 1 {
 		t.Errorf("%d Secrets %v, want 1", n, by)
 	}
-	if n, _ := objects(r, "toys.example.com"); n != 1 {
+	if n, _ := countOf(r, "toys.example.com"); n != 1 {
 		t.Errorf("%d Toys, want 1", n)
 	}
-	if n, _ := objects(r, "namespaces"); n != 4 {
+	if n, _ := countOf(r, "namespaces"); n != 4 {
 		t.Errorf("%d Namespaces, want 4", n)
 	}
-	if len(r.Unread) > 0 || r.Objects > r.Keys {
+	if r.Complete() != nil || r.Stored < r.Objects || r.Objects > r.Keys {
 		t.Errorf("%+v", r)
 	}
 	if after, err := os.ReadFile(filepath.Join(e.Path, backup.SnapshotFile)); err != nil || !bytes.Equal(before, after) {
@@ -195,10 +195,10 @@ func TestBootCountsWhatWasBackedUp(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if n, _ := objects(sealed, "secrets"); n != 0 || len(sealed.Unread) != 1 || sealed.Unread[0].Resource != "secrets" || !strings.Contains(sealed.Unread[0].Why, "encrypted at rest") {
+		if n, _ := countOf(sealed, "secrets"); n != 0 || len(sealed.Unread) != 1 || sealed.Unread[0].Resource != "secrets" || !strings.Contains(sealed.Unread[0].Why, "encrypted at rest") {
 			t.Errorf("%d Secrets, %+v", n, sealed.Unread)
 		}
-		if n, by := objects(sealed, "configmaps"); by["default"] != 3 {
+		if n, by := countOf(sealed, "configmaps"); by["default"] != 3 {
 			t.Errorf("%d ConfigMaps %v", n, by)
 		}
 	})

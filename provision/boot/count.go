@@ -18,6 +18,8 @@ import (
 	"k8s.io/client-go/metadata"
 	"k8s.io/client-go/rest"
 
+	"github.com/ha-install/ha-install/provision/objects"
+	"github.com/ha-install/ha-install/provision/objects/stored"
 	"github.com/ha-install/ha-install/provision/units"
 )
 
@@ -28,6 +30,10 @@ type objectCounter struct {
 	kinds   []Kind
 	unread  []Unread
 	objects int64
+	// custom are the kinds of the backup's definitions, in their stored version. Another may need a webhook.
+	custom     []objects.Kind
+	aggregated []string
+	served     map[stored.Key]bool
 }
 
 // page is the number of objects per list request.
@@ -35,7 +41,7 @@ const page = 500
 
 // all counts every kind that can be listed.
 func (c *objectCounter) all(ctx context.Context, config *rest.Config) error {
-	c.kinds, c.unread = []Kind{}, []Unread{}
+	c.kinds, c.unread, c.served = []Kind{}, []Unread{}, map[stored.Key]bool{}
 	found, err := discovery.NewDiscoveryClientForConfig(config)
 	if err != nil {
 		return err
@@ -45,6 +51,7 @@ func (c *objectCounter) all(ctx context.Context, config *rest.Config) error {
 	if errors.As(err, &partly) {
 		for group, why := range partly.Groups { // aggregated APIs, whose pods do not run here
 			c.unread = append(c.unread, Unread{group.String(), "its API is not served here: " + firstLine(why.Error())})
+			c.aggregated = append(c.aggregated, group.String())
 		}
 	} else if err != nil {
 		return err
@@ -59,7 +66,7 @@ func (c *objectCounter) all(ctx context.Context, config *rest.Config) error {
 			return err
 		}
 		for _, r := range list.APIResources {
-			if !counted(group.Group, r) {
+			if !counted(group.Group, r) || c.isCustom(group.Group, r.Name) {
 				continue
 			}
 			if err := c.kind(ctx, client.Resource(group.WithResource(r.Name)), group.Group, r); err != nil {
@@ -67,9 +74,22 @@ func (c *objectCounter) all(ctx context.Context, config *rest.Config) error {
 			}
 		}
 	}
+	for _, k := range c.custom {
+		if k.Version == "" { // its definition serves no version
+			continue
+		}
+		if err := c.kind(ctx, client.Resource(k.Resource()), k.Group, k.APIResource); err != nil {
+			return err
+		}
+	}
+	slices.Sort(c.aggregated)
 	slices.SortFunc(c.kinds, func(a, b Kind) int { return cmp.Compare(a.Resource, b.Resource) })
 	slices.SortFunc(c.unread, func(a, b Unread) int { return cmp.Compare(a.Resource, b.Resource) })
 	return nil
+}
+
+func (c *objectCounter) isCustom(group, resource string) bool {
+	return slices.ContainsFunc(c.custom, func(k objects.Kind) bool { return k.Group == group && k.Name == resource })
 }
 
 // counted excludes resources that cannot be listed, are not stored in etcd, or are aliases.
@@ -110,6 +130,7 @@ func (c *objectCounter) kind(ctx context.Context, client metadata.Getter, group 
 			return fmt.Errorf("%s: %w", k.Resource, err)
 		}
 		for _, o := range list.Items {
+			c.served[stored.KeyOf(schema.GroupResource{Group: group, Resource: r.Name}, o.Namespace, o.Name)] = true
 			if !o.CreationTimestamp.Time.Before(c.since.Truncate(time.Second)) {
 				continue
 			}
@@ -137,7 +158,7 @@ func answered(err error) bool {
 
 func (c *objectCounter) why(err error) string {
 	text := firstLine(err.Error())
-	if c.sealed {
+	if c.sealed && !strings.Contains(text, "conversion webhook") {
 		return "encrypted at rest, and the key was not opened: " + text
 	}
 	return text
@@ -175,6 +196,9 @@ func (r Result) Write(out io.Writer, namespaces bool) error {
 	}
 	for _, u := range r.Unread {
 		fmt.Fprintf(out, "NOT READ  %s: %s\n", u.Resource, u.Why)
+	}
+	for _, u := range r.Unserved {
+		fmt.Fprintf(out, "NOT SERVED  %s\n", u)
 	}
 	_, err := fmt.Fprintf(out, "\nbooted    %s: revision %d, %d keys\nserved    %d objects of %d kinds, by kube-apiserver %s on etcd %s\ntook      %s (restored in %s, ready %s later)\n",
 		r.Backup, r.Revision, r.Keys, r.Objects, len(r.Kinds), r.Kubernetes, r.Etcd, round(r.Took), round(r.Restore), round(r.Ready))

@@ -19,6 +19,12 @@ type Result struct {
 	Restore    units.Seconds `json:"restoreSeconds"` // duration of the snapshot restore
 	Ready      units.Seconds `json:"readySeconds"`   // from the API server's start until /readyz passed
 	Took       units.Seconds `json:"tookSeconds"`
+	// Stored is the number of the backup's objects in etcd. Unserved are those of them that were not listed.
+	Stored   int64      `json:"stored"`
+	Unserved []Unserved `json:"unserved"`
+	// Aggregated names those of Unread that pods serve, and that a backup of etcd does not hold.
+	Aggregated []string `json:"aggregated,omitempty"`
+	Settings   []string `json:"settings,omitempty"` // the cluster's own flags that the API server got
 }
 
 // Unread is a resource that the API server could not list.

@@ -222,7 +222,7 @@ var errOvertaken = errors.New("its directory exists already")
 // exists, Send only verifies it and returns true.
 func (p *Place) Send(ctx context.Context, e backup.Entry) (there bool, err error) {
 	m := e.Manifest
-	dir := path.Join(m.Cluster, filepath.Base(e.Path))
+	dir := path.Join(m.Cluster, e.Name())
 	if there, err := p.checkExisting(ctx, dir, m); there || err != nil {
 		return there, err
 	}

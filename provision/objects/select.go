@@ -16,7 +16,17 @@ import (
 type Selection struct {
 	Namespaces []string // none means all
 	Names      []string // "KIND" or "KIND/NAME", with kinds as kubectl takes them
+	// Only, if set, narrows the selection further. What the selected objects need comes along regardless.
+	Only func(resource schema.GroupResource, namespace, name string) bool
 }
+
+// MissingError means that the source lacks a namespace, a kind or an object that was selected.
+type MissingError struct {
+	What string // as it was selected
+	text string
+}
+
+func (e *MissingError) Error() string { return e.text }
 
 // Kind is a resource that can be listed.
 type Kind struct {
@@ -42,13 +52,19 @@ type Source interface {
 	List(ctx context.Context, resource schema.GroupVersionResource, namespace string) ([]unstructured.Unstructured, error)
 }
 
+// getter is a Source that can fetch one object. Source is public, so it cannot gain the method.
+type getter interface {
+	// get returns nil if there is no such object.
+	get(ctx context.Context, resource schema.GroupVersionResource, namespace, name string) (*unstructured.Unstructured, error)
+}
+
 // selector gathers one Set.
 type selector struct {
 	Source
 	Selection
 	set      Set
-	has      map[string]bool // by Object.String and group
-	clusters map[string][]unstructured.Unstructured
+	has      map[string]bool                        // by Object.String and group
+	clusters map[string][]unstructured.Unstructured // what clusterWide has fetched, by resource and name
 }
 
 // Select returns the selected objects, and the namespaces, volumes and definitions that they need.
@@ -94,11 +110,7 @@ func (s *selector) addNamespace(ctx context.Context, name string) error {
 		return err
 	}
 	if !found {
-		var there []string
-		for _, n := range s.clusters[Namespaces] {
-			there = append(there, n.GetName())
-		}
-		return fmt.Errorf("the backup has no namespace %q; it has %s", name, strings.Join(there, ", "))
+		return s.noNamespace(ctx, name)
 	}
 	if len(s.Names) == 0 {
 		s.add(o)
@@ -106,15 +118,32 @@ func (s *selector) addNamespace(ctx context.Context, name string) error {
 	return nil
 }
 
+func (s *selector) noNamespace(ctx context.Context, name string) error {
+	const shown = 30
+	all, err := s.List(ctx, corev1.SchemeGroupVersion.WithResource(Namespaces), "")
+	if err != nil {
+		return err
+	}
+	var there []string
+	for _, n := range all[:min(len(all), shown)] {
+		there = append(there, n.GetName())
+	}
+	if len(all) > shown {
+		there = append(there, fmt.Sprintf("and %d more", len(all)-shown))
+	}
+	return &MissingError{"the namespace " + name, fmt.Sprintf("the backup has no namespace %q; it has %s", name, strings.Join(there, ", "))}
+}
+
 func (s *selector) addNamed(ctx context.Context, arg string) error {
 	word, name, _ := strings.Cut(arg, "/")
 	i := slices.IndexFunc(s.Kinds(), func(k Kind) bool { return k.answersTo(word) })
 	if i < 0 {
-		return fmt.Errorf("the backup knows no kind %q; write KIND or KIND/NAME, such as deployment/web", word)
+		return &MissingError{"the kind " + word, fmt.Sprintf("the backup knows no kind %q; write KIND or KIND/NAME, such as deployment/web", word)}
 	}
 	found, err := s.addKind(ctx, s.Kinds()[i], name)
 	if err == nil && !found {
-		err = fmt.Errorf("the backup has no %s%s", arg, strings.TrimSuffix(" in "+strings.Join(s.Namespaces, ", "), " in "))
+		what := arg + strings.TrimSuffix(" in "+strings.Join(s.Namespaces, ", "), " in ")
+		err = &MissingError{what, "the backup has no " + what}
 	}
 	return err
 }
@@ -126,15 +155,18 @@ func (s *selector) addKind(ctx context.Context, k Kind, name string) (found bool
 		namespaces = []string{metav1.NamespaceAll}
 	}
 	for _, namespace := range namespaces {
-		all, err := s.List(ctx, k.Resource(), namespace)
+		all, err := s.find(ctx, k, namespace, name)
 		if err != nil {
 			return found, err
 		}
 		for _, item := range all {
+			if s.Only != nil && !s.Only(k.Resource().GroupResource(), item.GetNamespace(), item.GetName()) {
+				continue
+			}
 			stored := Object{Unstructured: &item, Resource: k.Resource()}
-			found = found || name == "" || name == item.GetName()
+			found = true
 			switch why := whyUnwanted(stored, k.Custom); {
-			case name != "" && name != item.GetName(), name == "" && madeAgain(stored):
+			case name == "" && madeAgain(stored):
 			case name == "" && why != "":
 				s.note("left out %s: %s; name it to get it", stored, why)
 			default:
@@ -143,6 +175,20 @@ func (s *selector) addKind(ctx context.Context, k Kind, name string) (found bool
 		}
 	}
 	return found, nil
+}
+
+// find returns the objects of that name, or all. Only a name without its namespace needs a list.
+func (s *selector) find(ctx context.Context, k Kind, namespace, name string) ([]unstructured.Unstructured, error) {
+	if one, can := s.Source.(getter); can && name != "" && k.Namespaced == (namespace != "") {
+		item, err := one.get(ctx, k.Resource(), namespace, name)
+		if item == nil {
+			return nil, err
+		}
+		return []unstructured.Unstructured{*item}, nil
+	}
+	all, err := s.List(ctx, k.Resource(), namespace)
+	others := func(item unstructured.Unstructured) bool { return name != "" && item.GetName() != name }
+	return slices.DeleteFunc(slices.Clone(all), others), err
 }
 
 func (s *selector) note(format string, values ...any) {
@@ -175,18 +221,17 @@ func (s *selector) addNeedsOf(ctx context.Context, o Object) error {
 	return nil
 }
 
-// clusterWide finds an object outside the namespaces. It lists each resource once.
+// clusterWide finds an object outside the namespaces. It asks for each only once.
 func (s *selector) clusterWide(ctx context.Context, resource, name string) (o Object, found bool, err error) {
-	at := schema.ParseGroupResource(resource).WithVersion("v1")
-	if _, listed := s.clusters[resource]; !listed {
-		if s.clusters[resource], err = s.List(ctx, at, ""); err != nil {
+	at, key := schema.ParseGroupResource(resource).WithVersion("v1"), resource+"/"+name
+	if _, asked := s.clusters[key]; !asked && name != "" {
+		k := Kind{APIResource: metav1.APIResource{Group: at.Group, Version: at.Version, Name: at.Resource}}
+		if s.clusters[key], err = s.find(ctx, k, "", name); err != nil {
 			return o, false, err
 		}
 	}
-	for _, item := range s.clusters[resource] {
-		if item.GetName() == name {
-			return Manifest(at, &item), true, nil
-		}
+	if len(s.clusters[key]) == 0 {
+		return o, false, nil
 	}
-	return o, false, nil
+	return Manifest(at, &s.clusters[key][0]), true, nil
 }

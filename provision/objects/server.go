@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 
+	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
 	"k8s.io/apimachinery/pkg/runtime"
@@ -130,4 +131,18 @@ func (s *server) List(ctx context.Context, resource schema.GroupVersionResource,
 		return nil, &UnreadError{resource.GroupResource().String(), err}
 	}
 	return all, nil
+}
+
+func (s *server) get(ctx context.Context, resource schema.GroupVersionResource, namespace, name string) (*unstructured.Unstructured, error) {
+	if resource.Version == "" { // a definition that serves no version
+		return nil, nil
+	}
+	item, err := s.client.Resource(resource).Namespace(namespace).Get(ctx, name, metav1.GetOptions{})
+	if apierrors.IsNotFound(err) {
+		return nil, nil
+	}
+	if err != nil {
+		return nil, &UnreadError{resource.GroupResource().String(), err}
+	}
+	return item, nil
 }

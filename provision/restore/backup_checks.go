@@ -131,13 +131,7 @@ func storageOfPod(pod corev1.Pod) storage {
 
 // prefixOf returns the inventory's etcd-prefix.
 func prefixOf(c *inventory.Cluster) string {
-	prefix := backup.DefaultPrefix
-	for _, arg := range c.Spec.Kubeadm.ExtraArgs("apiServer") {
-		if arg.Name == "etcd-prefix" {
-			prefix = backup.CleanPrefix(arg.Value)
-		}
-	}
-	return prefix
+	return backup.PrefixOf(c.Spec.Kubeadm.ExtraArgs("apiServer"))
 }
 
 // checkKeys refuses masters that could not read the backup's Secrets. The snapshot's Secrets prove

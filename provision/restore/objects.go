@@ -7,8 +7,10 @@ import (
 	"io/fs"
 	"reflect"
 	"slices"
+	"sync/atomic"
 
 	"github.com/aymanbagabas/go-udiff"
+	corev1 "k8s.io/api/core/v1"
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
@@ -20,6 +22,7 @@ import (
 	"github.com/ha-install/ha-install/provision/host"
 	"github.com/ha-install/ha-install/provision/internal/dependents"
 	"github.com/ha-install/ha-install/provision/internal/hostio"
+	"github.com/ha-install/ha-install/provision/internal/parallel"
 	"github.com/ha-install/ha-install/provision/layout"
 	"github.com/ha-install/ha-install/provision/objects"
 	"github.com/ha-install/ha-install/provision/phase"
@@ -36,6 +39,8 @@ type ObjectOptions struct {
 	KeepNewClaims bool
 	// DeleteData lets Overwrite scale a workload down so that its claims are deleted.
 	DeleteData bool
+	// Moment, if set, says in the plan when the objects were like this.
+	Moment string
 }
 
 // objectRestore is one run of Objects.
@@ -48,6 +53,8 @@ type objectRestore struct {
 	// newClaims no longer have the backup's volume.
 	newClaims []newClaim
 	losses    []dependents.Loss // data that the writes delete
+	// emptyClaims says, for each claim that will be created without its data, why that is gone.
+	emptyClaims []phase.Change
 }
 
 type objectWrite struct {
@@ -107,16 +114,66 @@ func (r *objectRestore) begin(ctx context.Context, s *session.Session) error {
 	if r.client, err = api.Dynamic(); err != nil {
 		return err
 	}
-	for _, o := range r.Set.Objects {
-		live, err := r.live(ctx, o)
-		if err == nil {
-			err = r.decide(o, live)
-		}
-		if err != nil {
+	live, err := r.allLive(ctx, r.Set.Objects)
+	if err != nil {
+		return err
+	}
+	for i, o := range r.Set.Objects {
+		if err := r.decide(o, live[i]); err != nil {
 			return err
 		}
 	}
-	return phase.Join(r.refuseNewClaims(ctx, r.newClaims), r.refuseLosses(ctx, api))
+	return phase.Join(r.refuseNewClaims(ctx, r.newClaims), r.refuseLosses(ctx, api), r.findEmptyClaims(ctx))
+}
+
+// objectsAtOnce bounds the requests in flight. It fills a slow line, and leaves the API server's seats to others.
+const objectsAtOnce = 32
+
+// allLive is live for many objects. It does not ask for what lies in a missing namespace.
+func (r *objectRestore) allLive(ctx context.Context, all []objects.Object) ([]*unstructured.Unstructured, error) {
+	var namespaces []string
+	for _, o := range all {
+		if o.GetNamespace() != "" {
+			namespaces = append(namespaces, o.GetNamespace())
+		}
+	}
+	slices.Sort(namespaces)
+	namespaces = slices.Compact(namespaces)
+	found, err := atOnce(ctx, namespaces, func(ctx context.Context, name string) (*unstructured.Unstructured, error) {
+		return r.clusterWide(ctx, objects.Namespaces, name)
+	})
+	if err != nil {
+		return nil, err
+	}
+	return atOnce(ctx, all, func(ctx context.Context, o objects.Object) (*unstructured.Unstructured, error) {
+		if i, namespaced := slices.BinarySearch(namespaces, o.GetNamespace()); namespaced && found[i] == nil {
+			return nil, nil
+		}
+		return r.live(ctx, o)
+	})
+}
+
+// atOnce asks for all items side by side. It starts no further request after one has failed.
+func atOnce[T, R any](ctx context.Context, items []T, ask func(context.Context, T) (R, error)) ([]R, error) {
+	var failed atomic.Bool
+	return parallel.Try(objectsAtOnce, items, func(item T) (answer R, err error) {
+		if failed.Load() {
+			return answer, nil
+		}
+		if answer, err = ask(ctx, item); err != nil {
+			failed.Store(true)
+		}
+		return answer, err
+	})
+}
+
+// clusterWide returns the cluster's namespace or volume of that name, or nil.
+func (r *objectRestore) clusterWide(ctx context.Context, resource, name string) (*unstructured.Unstructured, error) {
+	live, err := r.client.Resource(corev1.SchemeGroupVersion.WithResource(resource)).Get(ctx, name, metav1.GetOptions{})
+	if apierrors.IsNotFound(err) {
+		return nil, nil
+	}
+	return live, err
 }
 
 func (r *objectRestore) resource(o objects.Object) dynamic.ResourceInterface {
@@ -163,6 +220,9 @@ func (r *objectRestore) tellWhatStays() phase.Phase {
 	return phase.Phase{Name: "compare", Gate: []phase.Check{{Name: "the comparison", Run: func(ctx context.Context) error {
 		for _, note := range r.Set.Notes {
 			phase.Tell(ctx, note)
+		}
+		for _, c := range r.emptyClaims {
+			phase.Tell(ctx, "warning: "+c.Name+" "+c.Text)
 		}
 		for _, claim := range r.newClaims {
 			phase.Tell(ctx, "kept "+claim.String())

@@ -3,17 +3,17 @@ package restore
 import (
 	"context"
 	"fmt"
+	"path"
 	"strings"
 
 	corev1 "k8s.io/api/core/v1"
-	apierrors "k8s.io/apimachinery/pkg/api/errors"
-	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
 
 	"github.com/ha-install/ha-install/provision/failure"
 	"github.com/ha-install/ha-install/provision/internal/dependents"
 	"github.com/ha-install/ha-install/provision/kube"
 	"github.com/ha-install/ha-install/provision/objects"
+	"github.com/ha-install/ha-install/provision/phase"
 )
 
 // newClaim is a claim of the backup, and the one that something has made under its name since.
@@ -47,11 +47,11 @@ func (r *objectRestore) refuseNewClaims(ctx context.Context, claims []newClaim) 
 	}
 	var reasons, commands []string
 	for _, c := range claims {
-		_, err := r.client.Resource(corev1.SchemeGroupVersion.WithResource(objects.Volumes)).Get(ctx, c.stored.Volume, metav1.GetOptions{})
-		if err != nil && !apierrors.IsNotFound(err) {
+		volume, err := r.clusterWide(ctx, objects.Volumes, c.stored.Volume)
+		if err != nil {
 			return err
 		}
-		if retained := c.stored.Text("spec", "volumeName") != ""; err != nil && !retained {
+		if retained := c.stored.Text("spec", "volumeName") != ""; volume == nil && !retained {
 			reasons = append(reasons, "the cluster has "+c.String()+", which is gone")
 			continue
 		}
@@ -64,6 +64,57 @@ func (r *objectRestore) refuseNewClaims(ctx context.Context, claims []newClaim) 
 			strings.Join(commands, "\n       ") + "\n     and the same command again; or " + run
 	}
 	return &failure.ConflictError{What: "workloads would run without the backup's data", Why: strings.Join(reasons, "\n     "), Run: run}
+}
+
+// findEmptyClaims fills emptyClaims, so that the operator knows of them before a workload starts.
+func (r *objectRestore) findEmptyClaims(ctx context.Context) error {
+	var claims []objects.Object
+	restored := map[string]bool{} // volumes
+	for _, w := range r.writes {
+		if w.Is(objects.Claims) && w.Volume != "" {
+			claims = append(claims, w.Object)
+		}
+		if w.Is(objects.Volumes) {
+			restored[w.GetName()] = isRetained(w.Object)
+		}
+	}
+	volumes, err := atOnce(ctx, claims, func(ctx context.Context, claim objects.Object) (*unstructured.Unstructured, error) {
+		return r.clusterWide(ctx, objects.Volumes, claim.Volume)
+	})
+	if err != nil {
+		return err
+	}
+	for i, claim := range claims {
+		if why := whyDataIsGone(claim, volumes[i], restored[claim.Volume]); why != "" {
+			text := fmt.Sprintf("comes back WITHOUT ITS DATA: its volume %s %s", claim.Volume, why)
+			r.emptyClaims = append(r.emptyClaims, phase.Change{Kind: phase.ChangeObject, Name: claim.String(), Text: text})
+		}
+	}
+	return nil
+}
+
+// whyDataIsGone judges a missing claim by its old volume, which is nil if the cluster lacks it. It returns "" if
+// the claim gets that volume again. A retained volume's storage outlasts its object, which is then restored.
+func whyDataIsGone(claim objects.Object, live *unstructured.Unstructured, restored bool) string {
+	if live == nil && restored {
+		return ""
+	}
+	if live == nil {
+		return "was deleted"
+	}
+	volume := objects.Object{Unstructured: live}
+	holder := path.Join(volume.Text("spec", "claimRef", "namespace"), volume.Text("spec", "claimRef", "name"))
+	switch {
+	case holder != "" && holder != path.Join(claim.GetNamespace(), claim.GetName()):
+		return "now belongs to the claim " + holder
+	case !isRetained(volume) && volume.Text("spec", "claimRef", "uid") != "":
+		return "is not set to Retain, and is deleted with the old claim"
+	}
+	return ""
+}
+
+func isRetained(volume objects.Object) bool {
+	return volume.Text("spec", "persistentVolumeReclaimPolicy") == string(corev1.PersistentVolumeReclaimRetain)
 }
 
 // refuseLosses keeps an overwritten object from scaling down so that its claims are deleted.

@@ -66,6 +66,7 @@ func TestObjectsThatExist(t *testing.T) {
 				if err := yaml.Unmarshal([]byte("{data: {tea: new}, metadata: "+row.metadata+"}"), &live); err != nil {
 					t.Fatal(err)
 				}
+				w.API.Set("namespaces", "", "shop", map[string]any{})
 				w.API.Set("configmaps", "shop", "prices", live)
 				_, said, err := scenario.RunWorkflow(t.Context(), w, c, restore.Objects(restore.ObjectOptions{Set: shop(t), Backup: "b", Overwrite: row.overwrite}), nil)
 				tea, _, _ := unstructured.NestedString(w.API.Get("configmaps", "shop", "prices"), "data", "tea")

@@ -1,12 +1,14 @@
 package restore
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"maps"
 	"slices"
 	"strings"
+	"sync/atomic"
 
 	corev1 "k8s.io/api/core/v1"
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
@@ -14,29 +16,52 @@ import (
 	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
 	"k8s.io/apimachinery/pkg/runtime/schema"
 
+	"github.com/ha-install/ha-install/provision/internal/parallel"
 	"github.com/ha-install/ha-install/provision/internal/steps"
 	"github.com/ha-install/ha-install/provision/objects"
 	"github.com/ha-install/ha-install/provision/phase"
 	"github.com/ha-install/ha-install/templates/timing"
 )
 
-// edits is a phase that updates the objects that find returns, already edited.
-func (r *objectRestore) edits(name, text string, find func(context.Context) ([]objects.Object, error)) phase.Phase {
-	p := steps.Over(phase.Phase{Name: name}, steps.Items[objects.Object]{Due: find, Explain: func(o objects.Object) phase.Change {
+// edits is a phase that updates some of the candidates. edit returns the cluster's object with the change, or nil
+// if it needs none. Each object has its own time limit, so their number sets none.
+func (r *objectRestore) edits(name, text string, candidates func(context.Context) ([]objects.Object, error), edit objectEdit) phase.Phase {
+	due := func(ctx context.Context) (due []objects.Object, err error) {
+		all, err := candidates(ctx)
+		if err != nil {
+			return nil, err
+		}
+		edited, err := atOnce(ctx, all, edit)
+		for i, o := range all {
+			if edited[i] != nil {
+				due = append(due, o)
+			}
+		}
+		return due, err
+	}
+	p := steps.Over(phase.Phase{Name: name}, steps.Items[objects.Object]{Due: due, Explain: func(o objects.Object) phase.Change {
 		return phase.Change{Kind: phase.ChangeObject, Name: o.String(), Text: text}
 	}})
-	p.Do = func(ctx context.Context) error {
-		return whileSettling(ctx, name, func(ctx context.Context) error {
-			due, err := find(ctx)
-			for _, o := range due {
-				if _, err := r.resource(o).Update(ctx, o.Unstructured, metav1.UpdateOptions{}); err != nil {
-					return fmt.Errorf("%s: %w", o, err)
-				}
-			}
-			return err
+	p.Do = steps.Doing(candidates, func(ctx context.Context, all []objects.Object) error {
+		_, err := atOnce(ctx, all, func(ctx context.Context, o objects.Object) (struct{}, error) {
+			return struct{}{}, whileSettling(ctx, o.String(), func(ctx context.Context) error { return r.update(ctx, o, edit) })
 		})
-	}
+		return err
+	})
 	return p
+}
+
+type objectEdit = func(context.Context, objects.Object) (*unstructured.Unstructured, error)
+
+func (r *objectRestore) update(ctx context.Context, o objects.Object, edit objectEdit) error {
+	edited, err := edit(ctx, o)
+	if err != nil || edited == nil {
+		return err
+	}
+	if _, err := r.resource(o).Update(ctx, edited, metav1.UpdateOptions{}); err != nil {
+		return fmt.Errorf("%s: %w", o, err)
+	}
+	return nil
 }
 
 // whileSettling retries a write that a controller has overtaken, or that comes before its
@@ -56,58 +81,79 @@ func whileSettling(ctx context.Context, what string, write func(context.Context)
 
 // freeVolumes lets retained volumes bind to their restored claims. They still name the old claims' UIDs.
 func (r *objectRestore) freeVolumes() phase.Phase {
-	return r.edits("volumes", "is freed for its restored claim", func(ctx context.Context) (due []objects.Object, err error) {
-		claims := map[string]string{} // their volumes in the backup
-		for _, w := range r.writes {
-			if w.Is(objects.Claims) {
-				claims[w.GetNamespace()+"/"+w.GetName()] = w.Volume
-			}
-		}
-		if len(claims) == 0 {
-			return nil, nil
-		}
-		resource := corev1.SchemeGroupVersion.WithResource(objects.Volumes)
-		all, err := r.client.Resource(resource).List(ctx, metav1.ListOptions{})
-		if err != nil {
+	return r.edits("volumes", "is freed for its restored claim", r.releasedVolumes, func(ctx context.Context, o objects.Object) (*unstructured.Unstructured, error) {
+		live, err := r.live(ctx, o)
+		if live == nil || !isReleased(objects.Object{Unstructured: live}) {
 			return nil, err
 		}
-		for _, item := range all.Items {
-			v := objects.Object{Unstructured: &item, Resource: resource}
-			old, restored := claims[v.Text("spec", "claimRef", "namespace")+"/"+v.Text("spec", "claimRef", "name")]
-			// A claim that was made again and deleted leaves a second volume behind, without the data.
-			second := old != v.GetName() && slices.ContainsFunc(all.Items, func(other unstructured.Unstructured) bool { return other.GetName() == old })
-			retained := v.Text("spec", "persistentVolumeReclaimPolicy") == string(corev1.PersistentVolumeReclaimRetain)
-			if retained && restored && !second && v.Text("spec", "claimRef", "uid") != "" && v.Text("status", "phase") == string(corev1.VolumeReleased) {
-				unstructured.RemoveNestedField(v.Object, "spec", "claimRef", "uid")
-				due = append(due, v)
-			}
-		}
-		return due, nil
+		unstructured.RemoveNestedField(live.Object, "spec", "claimRef", "uid")
+		return live, nil
 	})
 }
 
-// write goes on past an object that the cluster rejects, so that one of them does not hold up the others.
+func isReleased(v objects.Object) bool {
+	return isRetained(v) && v.Text("spec", "claimRef", "uid") != "" && v.Text("status", "phase") == string(corev1.VolumeReleased)
+}
+
+// releasedVolumes returns the volumes that wait for a claim of the restore.
+func (r *objectRestore) releasedVolumes(ctx context.Context) (released []objects.Object, err error) {
+	claims := map[string]string{} // their volumes in the backup
+	for _, w := range r.writes {
+		if w.Is(objects.Claims) {
+			claims[w.GetNamespace()+"/"+w.GetName()] = w.Volume
+		}
+	}
+	if len(claims) == 0 {
+		return nil, nil
+	}
+	resource := corev1.SchemeGroupVersion.WithResource(objects.Volumes)
+	all, err := r.client.Resource(resource).List(ctx, metav1.ListOptions{})
+	if err != nil {
+		return nil, err
+	}
+	exists := map[string]bool{}
+	for _, item := range all.Items {
+		exists[item.GetName()] = true
+	}
+	for _, item := range all.Items {
+		v := objects.Object{Unstructured: &item, Resource: resource}
+		old, restored := claims[v.Text("spec", "claimRef", "namespace")+"/"+v.Text("spec", "claimRef", "name")]
+		// A claim that was made again and deleted leaves a second volume behind, without the data.
+		second := old != v.GetName() && exists[old]
+		if restored && !second && isReleased(v) {
+			released = append(released, v)
+		}
+	}
+	return released, nil
+}
+
+// write creates one kind after another, and the objects of a kind side by side. It goes on past an object
+// that the cluster rejects, so that one of them does not hold up the others.
 func (r *objectRestore) write() phase.Phase {
 	return phase.Phase{
 		Name: "objects",
 		Done: func(context.Context) (bool, error) { return len(r.writes) == 0, nil },
 		Do: func(ctx context.Context) error {
 			var rejected []error
-			for _, w := range r.writes {
-				err := whileSettling(ctx, w.String(), func(ctx context.Context) error { return r.put(ctx, w) })
-				if err == nil {
-					phase.Sayer(ctx)(w.String())
-					continue
+			for left := r.writes; len(left) > 0; {
+				end := slices.IndexFunc(left, func(w objectWrite) bool { return w.Resource != left[0].Resource })
+				if end < 0 {
+					end = len(left)
 				}
-				rejected = append(rejected, fmt.Errorf("%s: %w", w, err))
-				// Workloads must not start without their data, or outside their policies.
-				if !errors.As(err, new(*apierrors.StatusError)) || w.PrecedesWorkloads() {
+				failures, stop := r.writeKind(ctx, left[:end])
+				rejected = append(rejected, failures...)
+				if stop {
 					break
 				}
+				left = left[end:]
 			}
 			return phase.Join(rejected...)
 		},
 		Explain: func(context.Context) (changes []phase.Change, err error) {
+			if r.Moment != "" {
+				changes = append(changes, phase.Change{Kind: phase.ChangeObject, Name: "all objects", Text: r.Moment})
+			}
+			changes = append(changes, r.emptyClaims...)
 			for _, w := range r.writes {
 				changes = append(changes, w.explain())
 			}
@@ -119,22 +165,47 @@ func (r *objectRestore) write() phase.Phase {
 	}
 }
 
+// writeKind returns the errors of its objects, and whether the later kinds must wait.
+func (r *objectRestore) writeKind(ctx context.Context, writes []objectWrite) (rejected []error, stop bool) {
+	var stopped atomic.Bool
+	rejected, _ = parallel.Try(objectsAtOnce, writes, func(w objectWrite) (rejection, _ error) {
+		if stopped.Load() {
+			return nil, nil
+		}
+		err := whileSettling(ctx, w.String(), func(ctx context.Context) error { return r.put(ctx, w) })
+		if err == nil {
+			phase.Say(ctx, w.String())
+			return nil, nil
+		}
+		// Workloads must not start without their data, or outside their policies.
+		if !errors.As(err, new(*apierrors.StatusError)) || w.PrecedesWorkloads() {
+			stopped.Store(true)
+		}
+		return fmt.Errorf("%s: %w", w, err), nil
+	})
+	return slices.DeleteFunc(rejected, func(err error) bool { return err == nil }), stopped.Load()
+}
+
 func (r *objectRestore) put(ctx context.Context, w objectWrite) error {
 	wanted := w.DeepCopy()
 	notes := map[string]string{objects.RestoredFrom: r.Backup}
 	maps.Copy(notes, wanted.GetAnnotations())
 	wanted.SetAnnotations(notes)
-	live, err := r.live(ctx, w.Object) // a controller may have been quicker
-	if err != nil {
-		return err
-	}
-	if live == nil {
-		_, err := r.resource(w.Object).Create(ctx, wanted, metav1.CreateOptions{})
-		if apierrors.IsInvalid(err) && strings.Contains(err.Error(), "port is already allocated") {
-			phase.Tell(ctx, w.String()+" gets new node ports: another Service has one of its own")
-			_, err = r.resource(w.Object).Create(ctx, withoutNodePorts(wanted), metav1.CreateOptions{})
+	var refused error
+	if w.replaces == nil {
+		if refused = r.create(ctx, w, wanted); refused == nil {
+			return nil
 		}
-		return err
+	}
+	// A controller may have been quicker. Admission then may refuse before the API server sees that the name is taken.
+	live, err := r.live(ctx, w.Object)
+	switch {
+	case err != nil:
+		return cmp.Or(refused, err)
+	case live == nil && refused != nil:
+		return refused
+	case live == nil:
+		return r.create(ctx, w, wanted)
 	}
 	if r.isNewClaim(w.Object, live) {
 		claim := newClaim{w.Object, live}
@@ -152,6 +223,18 @@ func (r *objectRestore) put(ctx context.Context, w objectWrite) error {
 	return err
 }
 
+func (r *objectRestore) create(ctx context.Context, w objectWrite, wanted *unstructured.Unstructured) error {
+	_, err := r.resource(w.Object).Create(ctx, wanted, metav1.CreateOptions{})
+	if !apierrors.IsInvalid(err) || !strings.Contains(err.Error(), "port is already allocated") {
+		return err
+	}
+	if _, err := r.resource(w.Object).Create(ctx, withoutNodePorts(wanted.DeepCopy()), metav1.CreateOptions{}); err != nil {
+		return err
+	}
+	phase.Tell(ctx, w.String()+" gets new node ports: another Service has one of its own")
+	return nil
+}
+
 func withoutNodePorts(service *unstructured.Unstructured) *unstructured.Unstructured {
 	ports, _, _ := unstructured.NestedSlice(service.Object, "spec", "ports")
 	for _, port := range ports {
@@ -165,27 +248,20 @@ func withoutNodePorts(service *unstructured.Unstructured) *unstructured.Unstruct
 // linkOwners gives restored objects their owners back. They were created first, so that an operator
 // finds its old Secrets and claims. With a stale UID the garbage collector would have deleted them.
 func (r *objectRestore) linkOwners() phase.Phase {
-	p := r.edits("owners", "gets its owner back", func(ctx context.Context) (due []objects.Object, err error) {
-		for _, o := range r.Set.Objects {
-			if len(o.Owners) == 0 {
-				continue
-			}
-			live, err := r.live(ctx, o)
-			if err != nil {
-				return nil, err
-			}
-			if live == nil || live.GetAnnotations()[objects.RestoredFrom] != r.Backup || len(live.GetOwnerReferences()) > 0 {
-				continue
-			}
-			owners, err := r.liveOwners(ctx, o)
-			if err != nil {
-				return nil, err
-			}
-			if live.SetOwnerReferences(owners); len(owners) > 0 {
-				due = append(due, objects.Object{Unstructured: live, Resource: o.Resource})
-			}
+	owned := func(context.Context) ([]objects.Object, error) {
+		return slices.DeleteFunc(slices.Clone(r.Set.Objects), func(o objects.Object) bool { return len(o.Owners) == 0 }), nil
+	}
+	p := r.edits("owners", "gets its owner back", owned, func(ctx context.Context, o objects.Object) (*unstructured.Unstructured, error) {
+		live, err := r.live(ctx, o)
+		if live == nil || live.GetAnnotations()[objects.RestoredFrom] != r.Backup || len(live.GetOwnerReferences()) > 0 {
+			return nil, err
 		}
-		return due, nil
+		owners, err := r.liveOwners(ctx, o)
+		if len(owners) == 0 {
+			return nil, err
+		}
+		live.SetOwnerReferences(owners)
+		return live, nil
 	})
 	p.After = []string{"objects"}
 	p.Foresee = func(context.Context, []string) (phase.State, []phase.Change, error) {

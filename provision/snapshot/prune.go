@@ -23,9 +23,18 @@ type PrunedCopy struct {
 // deletes the surplus oldest first. The newest copy counts towards the rule only after a
 // full read. Older copies are trusted: their manifests were written after a read-back.
 func PruneCopies(ctx context.Context, s *session.Session, o CopyOptions, r backup.Rule, now time.Time, dry bool) []PrunedCopy {
+	return pruneCopies(ctx, s, o, PruneOptions{Rule: r, Now: now, dry: dry})
+}
+
+// PruneCopiesOf is PruneCopies for the owner's current history.
+func PruneCopiesOf(ctx context.Context, s *session.Session, owner backup.Owner, o CopyOptions, r backup.Rule, now time.Time, dry bool) []PrunedCopy {
+	return pruneCopies(ctx, s, o, PruneOptions{Rule: r, Now: now, dry: dry, owner: &owner})
+}
+
+func pruneCopies(ctx context.Context, s *session.Session, o CopyOptions, how PruneOptions) []PrunedCopy {
 	all := parallel.Map(copyLocations(s, o), func(place CopyLocation) (pruned []PrunedCopy) {
 		err := place.Use(ctx, func(p *copies.Place) (err error) {
-			pruned, err = PruneAt(ctx, p, s.Cluster.Metadata.Name, PruneOptions{Rule: r, Now: now, dry: dry})
+			pruned, err = PruneAt(ctx, p, s.Cluster.Metadata.Name, how)
 			return err
 		})
 		if err != nil {
@@ -41,6 +50,7 @@ type PruneOptions struct {
 	Rule     backup.Rule
 	Now      time.Time
 	dry      bool
+	owner    *backup.Owner              // nil: all histories count
 	Only     func(backup.Manifest) bool // selects the copies to consider; nil selects all
 	Verified string                     // name of a copy that was just verified
 }
@@ -59,7 +69,11 @@ func PruneAt(ctx context.Context, p *copies.Place, cluster string, how PruneOpti
 		}
 	}
 	proven := false
-	decisions := backup.Decide(entries, cluster, how.Rule, how.Now, func(e backup.Entry) bool {
+	var ours func(backup.Manifest) bool
+	if how.owner != nil {
+		ours = how.owner.Current(entries)
+	}
+	decisions := backup.DecideAmong(entries, ours, cluster, how.Rule, how.Now, func(e backup.Entry) bool {
 		if proven || path.Base(e.Path) == how.Verified {
 			proven = true
 			return true

@@ -1,0 +1,174 @@
+package stored
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"time"
+
+	"k8s.io/apimachinery/pkg/runtime/schema"
+
+	"github.com/ha-install/ha-install/provision/backup"
+	"github.com/ha-install/ha-install/provision/objects"
+)
+
+// Undo says at which moment each object of a selection is read: just before its own last deletion, or
+// before that of its namespace if the whole namespace is selected.
+type Undo struct {
+	selection objects.Selection
+	past      Past
+	// deletions has the namespaces. With names, it has their objects of any kind, because only an API server knows the kinds.
+	deletions map[Key]Deletion
+}
+
+// NotHeldError means that a history lacks the state before a deletion.
+type NotHeldError struct {
+	Why string
+	// TooLate means that it shows the deletion, but begins after its start.
+	TooLate bool
+}
+
+func (e *NotHeldError) Error() string { return e.Why }
+
+// Undo finds the moments for a selection, or returns a *NotHeldError.
+func (p Past) Undo(s objects.Selection) (Undo, error) {
+	u := Undo{selection: s, past: p, deletions: map[Key]Deletion{}}
+	last := map[Key]Deletion{}
+	for _, d := range p.Deletions {
+		last[d.Key] = d
+	}
+	if len(s.Names) == 0 {
+		for _, name := range s.Namespaces {
+			if err := u.addNamespace(name, last); err != nil {
+				return u, err
+			}
+		}
+		return u, nil
+	}
+	for _, arg := range s.Names {
+		if err := u.addNamed(arg, last); err != nil {
+			return u, err
+		}
+	}
+	return u, nil
+}
+
+func (u Undo) addNamespace(name string, last map[Key]Deletion) error {
+	d, deleted := last[Key{Resource: objects.Namespaces, Name: name}]
+	switch {
+	case !deleted:
+		return &NotHeldError{Why: "it shows no deletion of the namespace " + name}
+	case !u.past.Reaches(d):
+		return tooLate(d)
+	case d.encrypted:
+		return &NotHeldError{TooLate: true, Why: "namespaces are encrypted at rest, so it does not show when the deletion of " + name + " began"}
+	}
+	u.deletions[d.Key] = d
+	return nil
+}
+
+func (u Undo) addNamed(arg string, last map[Key]Deletion) error {
+	_, name, _ := strings.Cut(arg, "/")
+	err := &NotHeldError{Why: "it shows no deletion of " + arg}
+	found := false
+	for _, d := range u.past.Deletions {
+		switch {
+		case d != last[d.Key], name != "" && d.Name != name:
+		case u.past.Reaches(d):
+			u.deletions[d.Key] = d
+			found = true
+		case name != "":
+			err = tooLate(d)
+		}
+	}
+	if found {
+		return nil
+	}
+	return err
+}
+
+func tooLate(d Deletion) *NotHeldError {
+	return &NotHeldError{TooLate: true, Why: fmt.Sprintf("it begins after the deletion of %s, which began %s", d.Key, d.When())}
+}
+
+// Span returns the oldest and the newest revision at which an object is read.
+func (u Undo) Span() (first, last int64) {
+	all := slices.SortedFunc(maps.Values(u.deletions), byRevision)
+	return all[0].Revision - 1, all[len(all)-1].Revision - 1
+}
+
+func byRevision(a, b Deletion) int {
+	return cmp.Or(cmp.Compare(a.Revision, b.Revision), cmp.Compare(a.Key.String(), b.Key.String()))
+}
+
+// Extract is like the function Extract, with each object as it was at its moment.
+func (u Undo) Extract(ctx context.Context, from History, prefix string) (map[string][]byte, error) {
+	_, last := u.Span()
+	return extract(ctx, from, prefix, u.selection, func(k Key, c backup.Change) bool {
+		if d, selected := u.deletionOf(k); selected {
+			return c.Revision < d.Revision
+		}
+		if c.Revision > last || c.Deleted || k.Namespace != "" && k != kubeadmConfig {
+			return false
+		}
+		// What the objects need may have been deleted with them, or before some of them. And an API server
+		// that gets a definition in deletion deletes its objects.
+		m, _ := Metadata(c.Value)
+		return m.DeletionTimestamp == nil
+	})
+}
+
+// deletionOf returns the deletion that decides an object's moment.
+func (u Undo) deletionOf(k Key) (Deletion, bool) {
+	if len(u.selection.Names) == 0 && k.Namespace != "" {
+		k = Key{Resource: objects.Namespaces, Name: k.Namespace}
+	}
+	d, found := u.deletions[k]
+	return d, found
+}
+
+// deletionOfServed is deletionOf for an object as an API server names it.
+func (u Undo) deletionOfServed(resource schema.GroupResource, namespace, name string) (Deletion, bool) {
+	return u.deletionOf(KeyOf(resource, namespace, name))
+}
+
+// Selection returns the selection without the objects that were not deleted.
+func (u Undo) Selection() objects.Selection {
+	s := u.selection
+	s.Only = func(resource schema.GroupResource, namespace, name string) bool {
+		_, deleted := u.deletionOfServed(resource, namespace, name)
+		return deleted
+	}
+	return s
+}
+
+// Undone returns the deletions that a set takes back, oldest first.
+func (u Undo) Undone(set objects.Set) []Deletion {
+	undone := map[Key]Deletion{}
+	for _, o := range set.Objects {
+		if d, found := u.deletionOfServed(o.Resource.GroupResource(), o.GetNamespace(), o.GetName()); found && !o.Needed {
+			undone[d.Key] = d
+		}
+	}
+	return slices.SortedFunc(maps.Values(undone), byRevision)
+}
+
+// Earlier returns what was deleted in a selected namespace shortly before the namespace itself, and so does
+// not come back with it. Tools that uninstall an application work in that order.
+func (u Undo) Earlier() (all []Deletion) {
+	const shortly = 10 * time.Minute
+	if len(u.selection.Names) > 0 {
+		return nil
+	}
+	for _, d := range u.past.Notable(u.selection.Namespaces) {
+		namespace, _ := u.deletionOf(d.Key)
+		recent := d.Time.IsZero() || namespace.Time.Sub(d.Time) <= shortly
+		if d.Namespace != "" && d.Revision < namespace.Revision && recent {
+			all = append(all, d)
+		}
+	}
+	return all
+}
