@@ -41,17 +41,18 @@ func (d *Drainer) CordonAll() phase.Phase {
 	return phase.Phase{
 		Name: "cordon", Done: d.noNode(open),
 		Do: d.Session.WithAPI(func(ctx context.Context, client *kube.Client) error {
-			names, err := d.nodesWhere(ctx, open)
+			nodes, err := fetch.Nodes(ctx, d.Session)
 			if err != nil {
 				return err
 			}
+			nodes = slices.DeleteFunc(nodes, func(n corev1.Node) bool { return !open(n) })
 			// All notes come first: an operator may react to the first cordon.
-			notes, err := parallel.Try(requestsAtOnce, names, func(name string) (map[string]string, error) { return d.note(ctx, client, name) })
+			notes, err := d.notes(ctx, client, nodes)
 			if err != nil {
 				return err
 			}
-			return parallel.Each(requestsAtOnce, names, func(name string) error {
-				return client.CordonNoting(ctx, name, d.Owner, notes[slices.Index(names, name)])
+			return parallel.Each(requestsAtOnce, nodes, func(n corev1.Node) error {
+				return client.CordonNoting(ctx, n.Name, d.Owner, notes[n.Name])
 			})
 		}),
 		Explain: phase.Explains(phase.Change{Kind: phase.ChangeObject, Name: "all Nodes", Text: "take no new pods"}),

@@ -55,6 +55,7 @@ func onCluster(t *testing.T, older bool, test func(c cluster)) {
 	fakeclock.Run(t, func(t *testing.T) {
 		c := cluster{start.World(t, want), t, scenario.WithoutCA(want), dir}
 		c.Slow = true
+		c.API.PageSize, c.API.TokensExpire = 8, true
 		c.AddTenant("shop", 2)
 		test(c)
 	})

@@ -12,7 +12,9 @@ import (
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
+	"github.com/ha-install/ha-install/provision/internal/fetch"
 	"github.com/ha-install/ha-install/provision/internal/parallel"
+	"github.com/ha-install/ha-install/provision/internal/podlist"
 	"github.com/ha-install/ha-install/provision/kube"
 	"github.com/ha-install/ha-install/provision/phase"
 	"github.com/ha-install/ha-install/provision/session"
@@ -57,7 +59,7 @@ func waveOf(p *corev1.Pod, local map[string]bool) wave {
 	return w
 }
 
-// waves ignores the pods of Nodes that are down, which nothing would end.
+// waves returns the pods with volumes. It ignores those of Nodes that are down, which nothing would end.
 func (d *Drainer) waves(ctx context.Context, client *kube.Client) (map[wave][]corev1.Pod, error) {
 	up, err := d.nodesWhere(ctx, func(n corev1.Node) bool { return kube.NodeState(&n) == "Ready" && d.Session.LeftOut()[n.Name] == nil })
 	if err != nil {
@@ -73,17 +75,13 @@ func (d *Drainer) waves(ctx context.Context, client *kube.Client) (map[wave][]co
 			local[claim.Namespace+"/"+claim.Name] = v.Spec.Local != nil || v.Spec.HostPath != nil
 		}
 	}
-	pods, err := client.CoreV1().Pods("").List(ctx, metav1.ListOptions{})
-	if err != nil {
-		return nil, err
-	}
 	all := map[wave][]corev1.Pod{}
-	for _, p := range pods.Items {
-		if slices.Contains(up, p.Spec.NodeName) {
-			all[waveOf(&p, local)] = append(all[waveOf(&p, local)], p)
+	err = fetch.EachPodOf(ctx, d.Session, metav1.NamespaceAll, podlist.Scheduled, func(p corev1.Pod) {
+		if w := waveOf(&p, local); w != withHost && slices.Contains(up, p.Spec.NodeName) {
+			all[w] = append(all[w], p)
 		}
-	}
-	return all, nil
+	})
+	return all, err
 }
 
 func podNames(pods []corev1.Pod) string {
@@ -140,10 +138,14 @@ func (d *Drainer) stopPods(ctx context.Context, client *kube.Client, pods []core
 	waiting, cancel := context.WithTimeout(ctx, cmp.Or(d.Options.Timeout, DefaultDrainTimeout))
 	defer cancel()
 	err = phase.Wait(waiting, phase.Check{Name: "pods to end", Every: workloadPoll, Run: func(ctx context.Context) error {
-		pods = slices.DeleteFunc(pods, func(p corev1.Pod) bool {
+		left, _ := parallel.Try(requestsAtOnce, pods, func(p corev1.Pod) ([]corev1.Pod, error) { // no answer counts as still there
 			now, err := client.CoreV1().Pods(p.Namespace).Get(ctx, p.Name, metav1.GetOptions{})
-			return apierrors.IsNotFound(err) || err == nil && now.UID != p.UID
+			if apierrors.IsNotFound(err) || err == nil && now.UID != p.UID {
+				return nil, nil
+			}
+			return []corev1.Pod{p}, nil
 		})
+		pods = slices.Concat(left...)
 		if len(pods) > 0 {
 			return errors.New(podNames(pods))
 		}

@@ -54,15 +54,37 @@ func (d *Drainer) note(ctx context.Context, client *kube.Client, name string) (m
 	if err != nil {
 		return nil, err
 	}
-	before, err := noted(*n)
-	if err != nil {
-		return nil, err
-	}
 	pods, _, err := client.PodsToEvict(ctx, name)
 	if err != nil {
 		return nil, err
 	}
 	now, err := workload.Measure(ctx, client, pods)
+	if err != nil {
+		return nil, err
+	}
+	return noteOf(*n, now)
+}
+
+// notes is note for many Nodes, by name.
+func (d *Drainer) notes(ctx context.Context, client *kube.Client, nodes []corev1.Node) (map[string]map[string]string, error) {
+	if d.Workloads.Ignore {
+		return nil, nil
+	}
+	now, err := workload.MeasureNodes(ctx, client)
+	if err != nil {
+		return nil, err
+	}
+	notes := map[string]map[string]string{}
+	for _, n := range nodes {
+		if notes[n.Name], err = noteOf(n, now[n.Name]); err != nil {
+			return nil, err
+		}
+	}
+	return notes, nil
+}
+
+func noteOf(n corev1.Node, now []workload.Level) (map[string]string, error) {
+	before, err := noted(n)
 	if err != nil {
 		return nil, err
 	}
@@ -77,9 +99,9 @@ func noted(nodes ...corev1.Node) (all []workload.Level, err error) {
 		if err := json.Unmarshal([]byte(cmp.Or(n.Annotations[Evicted], "[]")), &levels); err != nil {
 			return nil, fmt.Errorf("the annotation %s of Node %s is damaged: %w\nrun: kubectl annotate node %s %s-", Evicted, n.Name, err, n.Name, Evicted)
 		}
-		all = workload.Merge(all, levels)
+		all = append(all, levels...)
 	}
-	return all, nil
+	return workload.Merge(all), nil
 }
 
 // AwaitWorkloads waits until the controllers of the pods that were evicted from a Node are as ready
@@ -154,11 +176,12 @@ func (d *Drainer) await(ctx context.Context, from string, levels []workload.Leve
 	timeout := cmp.Or(d.Workloads.Timeout, DefaultWorkloadTimeout)
 	waiting, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
+	poll := workload.Poll{Levels: levels}
 	var watch workload.Watch
 	var lags []workload.Lag
 	hopeless := false
 	err := phase.Wait(waiting, phase.Check{Name: "the workloads evicted from " + from, Every: workloadPoll, Run: d.Session.WithAPI(func(ctx context.Context, client *kube.Client) error {
-		now, err := workload.Lagging(ctx, client, levels)
+		now, err := poll.Lagging(ctx, client)
 		if err != nil || len(now) == 0 {
 			return err
 		}

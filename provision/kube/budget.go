@@ -13,6 +13,8 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/labels"
 	"k8s.io/apimachinery/pkg/util/intstr"
+
+	"github.com/ha-install/ha-install/provision/internal/podlist"
 )
 
 // Budget is a PodDisruptionBudget that would block a drain.
@@ -40,11 +42,19 @@ func (c *Client) Budgets(ctx context.Context, nodes []string) ([]Budget, error) 
 	if len(closed) == 0 {
 		return nil, nil
 	}
-	pods, err := c.CoreV1().Pods(metav1.NamespaceAll).List(ctx, metav1.ListOptions{})
-	if err != nil {
-		return nil, fmt.Errorf("listing pods: %w", err)
+	var scopes []podlist.Scope
+	for _, b := range closed {
+		scope := podlist.Scope{Namespace: b.Namespace}
+		if selector, err := metav1.LabelSelectorAsSelector(b.Spec.Selector); err == nil { // guards reports a bad one
+			scope.Labels = selector.String()
+		}
+		scopes = append(scopes, scope)
 	}
-	return blockingBudgets(closed, pods.Items, nodes)
+	pods, err := podlist.In(ctx, c, scopes, podlist.Scheduled)
+	if err != nil {
+		return nil, err
+	}
+	return blockingBudgets(closed, pods, nodes)
 }
 
 // blockingBudgets returns the budgets that cover a pod that draining the nodes would evict.

@@ -13,10 +13,11 @@ import (
 	"k8s.io/client-go/rest"
 	"k8s.io/client-go/tools/clientcmd"
 
+	"github.com/ha-install/ha-install/provision/internal/paging"
 	"github.com/ha-install/ha-install/templates/timing"
 )
 
-// requestTimeout bounds one API request; what waits longer polls.
+// requestTimeout bounds one API request, such as a page of a list; what waits longer polls.
 const requestTimeout = 10 * time.Second
 
 // Dialer opens connections from the place where the API server can be reached.
@@ -51,7 +52,7 @@ func NewClientOver(link *timing.Link, d Dialer, address string, kubeconfig []byt
 		return nil, fmt.Errorf("reading the kubeconfig: %w", err)
 	}
 	config.Host = "https://" + address
-	config.Timeout = link.Allow(requestTimeout, timing.ReadTrips).Round(time.Second) // a long list takes several round trips
+	config.Timeout = link.Allow(requestTimeout, timing.ReadTrips).Round(time.Second) // a long page takes several round trips
 	config.QPS, config.Burst = 500, 1000                                             // hundreds of workers ask at once; the API server queues what it must
 	config.UserAgent = "ha-install"
 	if d != nil {
@@ -61,6 +62,7 @@ func NewClientOver(link *timing.Link, d Dialer, address string, kubeconfig []byt
 	if before != nil {
 		config.Wrap(func(next http.RoundTripper) http.RoundTripper { return guarded{next, before} })
 	}
+	paging.Enable(config)
 	connection, err := rest.HTTPClientFor(config)
 	if err != nil {
 		return nil, err

@@ -27,6 +27,7 @@ func newAPI(t *testing.T) (*kubeapi.Server, *Client) {
 func newGuardedAPI(t *testing.T, before func(context.Context) error) (*kubeapi.Server, *Client) {
 	t.Helper()
 	api := kubeapi.New()
+	api.PageSize, api.TokensExpire = 2, true
 	server := httptest.NewTLSServer(api)
 	t.Cleanup(server.Close)
 	config := clientcmdapi.NewConfig()

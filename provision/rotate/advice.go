@@ -4,6 +4,8 @@ import (
 	"context"
 	"strings"
 
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+
 	"github.com/ha-install/ha-install/provision/internal/fetch"
 	"github.com/ha-install/ha-install/provision/phase"
 )
@@ -28,7 +30,7 @@ func nextSteps(ctx context.Context, r *rotation) ([]string, error) {
 		"replace every kubeconfig, with ha-install kubeconfig INVENTORY",
 		"give clients that log in with a token a master's " + BothCAsFile + ": after --finish, the old CA alone does not verify the API servers",
 	}
-	pods, err := r.oldPods(ctx)
+	pods, err := r.oldPods(ctx, metav1.NamespaceAll)
 	if len(pods) > 0 {
 		lines = append(lines, "restart the pods that may know only the old CA: "+describePods(pods))
 	}

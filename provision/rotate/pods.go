@@ -30,33 +30,40 @@ const rootCAConfigMap, rootCAKey = "kube-root-ca.crt", "ca.crt"
 // awaitPublished waits until new pods get the CAs that the rotation wants them to trust.
 func (r *rotation) awaitPublished() phase.Phase {
 	published := phase.Check{Name: "the controller manager to publish the CAs", Run: func(ctx context.Context) error {
-		bundles, err := session.FromAPI(r.Session, podsBundles)(ctx)
-		for _, cm := range bundles {
-			ours := cm.Namespace == metav1.NamespaceSystem || cm.Namespace == flannel.Namespace
-			if _, differs := trustIn(r.cas, []byte(cm.Data[rootCAKey])); ours && differs {
-				return fmt.Errorf("ConfigMap %s/%s is not updated", cm.Namespace, cm.Name)
+		for _, namespace := range []string{flannel.Namespace, metav1.NamespaceSystem} {
+			bundles, err := r.podsBundles(ctx, namespace)
+			if err != nil {
+				return err
+			}
+			for _, cm := range bundles {
+				if _, differs := trustIn(r.cas, []byte(cm.Data[rootCAKey])); differs {
+					return fmt.Errorf("ConfigMap %s/%s is not updated", cm.Namespace, cm.Name)
+				}
 			}
 		}
-		return err
+		return nil
 	}}
 	return phase.Phase{Name: "publish", Gate: []phase.Check{published}, GateTimeout: timing.RestartTimeout}
 }
 
-func podsBundles(ctx context.Context, client *kube.Client) ([]corev1.ConfigMap, error) {
-	list, err := client.CoreV1().ConfigMaps(metav1.NamespaceAll).List(ctx, metav1.ListOptions{FieldSelector: "metadata.name=" + rootCAConfigMap})
-	if err != nil {
-		return nil, err
-	}
-	return list.Items, nil
+// podsBundles returns the ConfigMap with the pods' CA of a namespace, or of each.
+func (r *rotation) podsBundles(ctx context.Context, namespace string) ([]corev1.ConfigMap, error) {
+	return session.FromAPI(r.Session, func(ctx context.Context, client *kube.Client) ([]corev1.ConfigMap, error) {
+		list, err := client.CoreV1().ConfigMaps(namespace).List(ctx, metav1.ListOptions{FieldSelector: "metadata.name=" + rootCAConfigMap})
+		if err != nil {
+			return nil, err
+		}
+		return list.Items, nil
+	})(ctx)
 }
 
-// oldPods returns the pods that may have loaded only the old CA.
-func (r *rotation) oldPods(ctx context.Context) (old []corev1.Pod, err error) {
-	bundles, err := session.FromAPI(r.Session, podsBundles)(ctx)
+// oldPods returns the pods of a namespace, or of all, that may have loaded only the old CA.
+func (r *rotation) oldPods(ctx context.Context, namespace string) (old []corev1.Pod, err error) {
+	bundles, err := r.podsBundles(ctx, namespace)
 	if err != nil {
 		return nil, err
 	}
-	err = fetch.EachPod(ctx, r.Session, func(pod corev1.Pod) {
+	err = fetch.EachPodOf(ctx, r.Session, namespace, "", func(pod corev1.Pod) {
 		if predates(r.cas, pod, bundles) {
 			old = append(old, pod)
 		}
@@ -127,7 +134,7 @@ func (r *rotation) restartOperator(t netplugin.Traits) phase.Phase {
 	return phase.Phase{
 		Name: t.Operator,
 		Done: func(ctx context.Context) (bool, error) {
-			pods, err := r.oldPods(ctx)
+			pods, err := r.oldPods(ctx, t.Agent.Namespace)
 			return !slices.ContainsFunc(pods, isOperator), err
 		},
 		Do: func(ctx context.Context) error {
@@ -140,10 +147,10 @@ func (r *rotation) restartOperator(t netplugin.Traits) phase.Phase {
 
 func (r *rotation) restartDaemons(namespace, name string) phase.Phase {
 	renewed := func(ctx context.Context) (bool, error) {
-		pods, err := r.oldPods(ctx)
+		pods, err := r.oldPods(ctx, namespace)
 		return !slices.ContainsFunc(pods, func(pod corev1.Pod) bool {
 			owner := metav1.GetControllerOf(&pod)
-			return pod.Namespace == namespace && owner != nil && owner.Kind == "DaemonSet" && owner.Name == name
+			return owner != nil && owner.Kind == "DaemonSet" && owner.Name == name
 		}), err
 	}
 	return phase.Phase{

@@ -43,6 +43,7 @@ func begin(t *testing.T) rotate.Options {
 
 func run(ctx context.Context, w *sim.World, o rotate.Options, cut *sim.Cut) (phase.Tally, string, error) {
 	w.MayRotateCA = o.Finish
+	w.API.PageSize, w.API.TokensExpire = 8, true
 	return scenario.RunWorkflow(ctx, w, cluster, rotate.Workflow(o), cut)
 }
 

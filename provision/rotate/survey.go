@@ -8,6 +8,8 @@ import (
 	"strings"
 	"time"
 
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+
 	"github.com/ha-install/ha-install/inventory"
 	"github.com/ha-install/ha-install/inventory/usertext"
 	"github.com/ha-install/ha-install/provision/controlplane"
@@ -151,7 +153,7 @@ func (r *rotation) requireReadyToFinish(ctx context.Context) error {
 	if r.IgnoreOldPods {
 		return nil
 	}
-	pods, err := r.oldPods(ctx)
+	pods, err := r.oldPods(ctx, metav1.NamespaceAll)
 	if err != nil || len(pods) == 0 {
 		return err
 	}

@@ -142,11 +142,12 @@ func (r *keyRotation) renewPodTokens() phase.Phase {
 			return nil
 		},
 		Gate: []phase.Check{{Name: "the kubelets to renew their pods' tokens", Every: 2 * time.Second, Run: func(ctx context.Context) error {
-			left, err := r.readPodTokens(ctx)
-			if err == nil && len(left.old) > 0 {
-				err = errors.New("these pods have old ones; kubectl describe pod shows a volume that cannot be updated: " + firstFew(left.oldPods(), ", "))
+			left, err := r.rereadOldTokens(ctx, found)
+			if err != nil || len(left.old) == 0 {
+				return err
 			}
-			return err
+			found = left
+			return errors.New("these pods have old ones; kubectl describe pod shows a volume that cannot be updated: " + firstFew(left.oldPods(), ", "))
 		}}},
 		GateTimeout: timing.RestartTimeout,
 		Explain:     phase.Explains(phase.Change{Kind: phase.ChangeRestart, Name: "the kubelets", Text: "they renew their pods' tokens; pods keep running"}),

@@ -17,6 +17,8 @@ import (
 	"github.com/ha-install/ha-install/provision/host"
 	"github.com/ha-install/ha-install/provision/internal/fetch"
 	"github.com/ha-install/ha-install/provision/internal/kubeletflags"
+	"github.com/ha-install/ha-install/provision/internal/parallel"
+	"github.com/ha-install/ha-install/provision/internal/podlist"
 	"github.com/ha-install/ha-install/provision/kube"
 	"github.com/ha-install/ha-install/provision/session"
 )
@@ -91,14 +93,41 @@ func (t *podTokens) judge(node string, files []tokenFile, headers, keyID string)
 	}
 }
 
+// readPodTokens judges the tokens of all pods.
 func (r *keyRotation) readPodTokens(ctx context.Context) (podTokens, error) {
-	found, files := podTokens{old: map[string][]string{}}, map[string][]tokenFile{}
-	err := fetch.EachPod(ctx, r.Session, func(pod corev1.Pod) {
+	files := map[string][]tokenFile{}
+	err := fetch.EachPodOf(ctx, r.Session, metav1.NamespaceAll, podlist.Scheduled, func(pod corev1.Pod) {
 		files[pod.Spec.NodeName] = append(files[pod.Spec.NodeName], tokenFiles(pod)...)
 	})
 	if err != nil {
-		return found, err
+		return podTokens{}, err
 	}
+	return r.readTokenFiles(ctx, files)
+}
+
+// nodesAtOnce bounds the lists of the pods on single nodes.
+const nodesAtOnce = 32
+
+// rereadOldTokens is readPodTokens for the nodes that had old ones. No other can get one.
+func (r *keyRotation) rereadOldTokens(ctx context.Context, before podTokens) (podTokens, error) {
+	nodes := slices.Sorted(maps.Keys(before.old))
+	found, err := parallel.Try(nodesAtOnce, nodes, func(node string) (own []tokenFile, _ error) {
+		err := fetch.EachPodOf(ctx, r.Session, metav1.NamespaceAll, podlist.On(node), func(pod corev1.Pod) { own = append(own, tokenFiles(pod)...) })
+		return own, err
+	})
+	if err != nil {
+		return podTokens{}, err
+	}
+	files := map[string][]tokenFile{}
+	for i, node := range nodes {
+		files[node] = found[i]
+	}
+	return r.readTokenFiles(ctx, files)
+}
+
+// readTokenFiles takes the files by node.
+func (r *keyRotation) readTokenFiles(ctx context.Context, files map[string][]tokenFile) (podTokens, error) {
+	found := podTokens{old: map[string][]string{}}
 	nodes := slices.DeleteFunc(r.Cluster.Nodes(), func(ih inventory.Host) bool { return len(files[ih.Name]) == 0 })
 	headers, err := session.Gather(ctx, r.Session, nodes, func(ctx context.Context, ih inventory.Host, h host.Host) (string, error) {
 		root, err := kubeletflags.RootDir(ctx, h, ih)
@@ -121,25 +150,22 @@ func (r *keyRotation) readPodTokens(ctx context.Context) (podTokens, error) {
 
 // oldTokenSecrets names the Secrets with a token that works now, and needs an old key. Nothing renews those.
 func (r *keyRotation) oldTokenSecrets(ctx context.Context) (names []string, _ error) {
-	for page := (metav1.ListOptions{FieldSelector: "type=" + string(corev1.SecretTypeServiceAccountToken), Limit: fetch.PageSize}); ; {
-		secrets, err := fetch.Patiently(ctx, r.Session, "the list of tokens", func(ctx context.Context, client *kube.Client) (*corev1.SecretList, error) {
-			return client.CoreV1().Secrets(metav1.NamespaceAll).List(ctx, page)
-		})
-		if err != nil {
-			return nil, err
-		}
-		for _, s := range secrets.Items {
-			token := string(s.Data[corev1.ServiceAccountTokenKey])
-			signer := signerOf(token)
-			works := signer == "" || slices.ContainsFunc(r.masters, func(m keyHolder) bool { return m.ring.Names(signer) })
-			if token != "" && works && signer != r.target().ID {
-				names = append(names, s.Namespace+"/"+s.Name)
-			}
-		}
-		if page.Continue = secrets.Continue; page.Continue == "" {
-			return names, nil
+	ofTokens := metav1.ListOptions{FieldSelector: "type=" + string(corev1.SecretTypeServiceAccountToken)}
+	secrets, err := fetch.Patiently(ctx, r.Session, "the list of tokens", func(ctx context.Context, client *kube.Client) (*corev1.SecretList, error) {
+		return client.CoreV1().Secrets(metav1.NamespaceAll).List(ctx, ofTokens)
+	})
+	if err != nil {
+		return nil, err
+	}
+	for _, s := range secrets.Items {
+		token := string(s.Data[corev1.ServiceAccountTokenKey])
+		signer := signerOf(token)
+		works := signer == "" || slices.ContainsFunc(r.masters, func(m keyHolder) bool { return m.ring.Names(signer) })
+		if token != "" && works && signer != r.target().ID {
+			names = append(names, s.Namespace+"/"+s.Name)
 		}
 	}
+	return names, nil
 }
 
 // oldTokenHolders has a line for each kind of holder that we can see, with its remedy.

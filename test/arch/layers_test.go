@@ -56,9 +56,9 @@ var layers = []string{
 	"provision/internal/advice",
 	"host etcd kube provision/internal/dependents provision/internal/drift provision/restore/internal/atrest",
 	"objects registry debs rpms quorum phase pki certs bundle sftpio sshconfig probe release failure",
-	"download signature sbom distribution",
+	"download signature sbom distribution provision/internal/podlist",
 	"units provision/internal/parallel provision/internal/update provision/internal/oneshot provision/internal/podstate provision/internal/sums",
-	"provision/internal/diskspace",
+	"provision/internal/diskspace provision/internal/paging",
 
 	"templates/settings",
 	"templates/kubeadm",

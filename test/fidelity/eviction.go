@@ -35,6 +35,22 @@ func moving() []Claim {
 			same := set.Of("kubelet") == set.Of("kubeadm") && set.Of("kubelet") == set.Of("kube-apiserver")
 			return fmt.Sprint(strings.Join(programs, " "), "; ", strings.Join(pods, " "), "; ", silent, " ", same, " ", seen(err))
 		}, "containerd kubeadm kubelet runc; etcd kube-apiserver kube-controller-manager kube-scheduler; 0 true done"},
+		{"a list goes on after its token", []string{"GET /api/v1/nodes"}, func(ctx context.Context, s *Scene) string {
+			nodes := s.api(ctx).CoreV1().Nodes()
+			all, err := nodes.List(ctx, metav1.ListOptions{})
+			if err != nil {
+				return seen(err)
+			}
+			first, err := nodes.List(ctx, metav1.ListOptions{Limit: 1})
+			if err != nil {
+				return seen(err)
+			}
+			rest, err := nodes.List(ctx, metav1.ListOptions{Limit: 500, Continue: first.Continue})
+			if err != nil {
+				return seen(err)
+			}
+			return fmt.Sprint(len(first.Items), len(all.Items)-len(rest.Items), rest.Items[0].Name == all.Items[1].Name, rest.Continue == "")
+		}, "1 1 true true"},
 		{"an API server counts who asks for deprecated APIs", []string{"GET /metrics"}, func(ctx context.Context, s *Scene) string {
 			_, err := s.api(ctx).DeprecatedUse(ctx)
 			return seen(err)

@@ -4,8 +4,6 @@ import (
 	"encoding/base64"
 	"encoding/json"
 	"net/http"
-	"regexp"
-	"slices"
 	"strings"
 )
 
@@ -89,53 +87,6 @@ func (s *Server) discover(w http.ResponseWriter, path string) bool {
 		return false
 	}
 	reply(w, http.StatusOK, Object{"kind": "APIResourceList", "apiVersion": "v1", "groupVersion": group, "resources": resources})
-	return true
-}
-
-func (s *Server) list(r *http.Request, at key) Object {
-	items := []json.RawMessage{}
-	for _, k := range s.selected(r, at) {
-		items = append(items, s.text(k))
-	}
-	k := kinds[at.resource]
-	return Object{"kind": k.kind + "List", "apiVersion": k.version, "metadata": Object{"resourceVersion": "1"}, "items": items}
-}
-
-// selected are the objects that a request chooses by label and field.
-func (s *Server) selected(r *http.Request, at key) []key {
-	labelled, fielded := r.URL.Query().Get("labelSelector"), r.URL.Query().Get("fieldSelector")
-	var names []key
-	for k := range s.objects {
-		if k.resource == at.resource && (at.namespace == "" || k.namespace == at.namespace) {
-			names = append(names, k)
-		}
-	}
-	slices.SortFunc(names, func(a, b key) int { return strings.Compare(a.namespace+"/"+a.name, b.namespace+"/"+b.name) })
-	return slices.DeleteFunc(names, func(k key) bool {
-		o := s.objects[k]
-		return !selects(labelled, func(label string) string {
-			labels, _ := o["metadata"].(Object)["labels"].(Object)
-			value, _ := labels[label].(string)
-			return value
-		}) || !selects(fielded, func(path string) string { return field(o, path) })
-	})
-}
-
-var setTerm = regexp.MustCompile(`([^, ]+) in \(([^)]*)\)`)
-
-func selects(selector string, value func(string) string) bool {
-	for _, term := range setTerm.FindAllStringSubmatch(selector, -1) {
-		if !slices.Contains(strings.Split(term[2], ","), value(term[1])) {
-			return false
-		}
-	}
-	selector = setTerm.ReplaceAllString(selector, "")
-	for _, term := range strings.FieldsFunc(selector, func(r rune) bool { return r == ',' }) {
-		name, want, _ := strings.Cut(term, "=")
-		if value(name) != want {
-			return false
-		}
-	}
 	return true
 }
 

@@ -1,5 +1,5 @@
 // Package kubeapi is an API server in memory, as far as the installer uses
-// one: typed objects by path, label and field selectors, optimistic locking,
+// one: typed objects by path, selectors, pages, optimistic locking,
 // server-side apply with dry run, eviction under budgets, discovery, /readyz and
 // /metrics. Of admission it knows dead webhooks and pod quotas; otherwise it validates
 // nothing of what the objects mean.
@@ -33,6 +33,7 @@ type Server struct {
 	// Metrics is what /metrics answers.
 	Metrics   string
 	LockedOut bool // see forbids
+	Lists
 
 	mu      sync.Mutex
 	objects map[key]Object          // what is stored is never changed
@@ -314,7 +315,7 @@ func (s *Server) rest(w http.ResponseWriter, r *http.Request, at key) bool {
 	old := s.objects[at]
 	switch {
 	case r.Method == http.MethodGet && at.name == "":
-		reply(w, http.StatusOK, s.list(r, at))
+		s.list(w, r, at)
 		return true
 	case r.Method == http.MethodPost:
 		return s.create(w, r, at, body)

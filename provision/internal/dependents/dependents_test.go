@@ -17,6 +17,7 @@ import (
 	"k8s.io/client-go/rest"
 	"sigs.k8s.io/yaml"
 
+	"github.com/ha-install/ha-install/provision/internal/paging"
 	"github.com/ha-install/ha-install/provision/objects"
 	"github.com/ha-install/ha-install/test/kubeapi"
 )
@@ -179,7 +180,9 @@ func TestReadSaysWhatItCannotList(t *testing.T) {
 	}))
 	defer server.Close()
 	doomed := []*unstructured.Unstructured{object(t, "cm/a").Unstructured}
-	g, err := Read(t.Context(), discovery.NewDiscoveryClientForConfigOrDie(&rest.Config{Host: server.URL, QPS: -1}), doomed)
+	config := &rest.Config{Host: server.URL, QPS: -1}
+	paging.Enable(config) // as for a kube.Client
+	g, err := Read(t.Context(), discovery.NewDiscoveryClientForConfigOrDie(config), doomed)
 	if err != nil {
 		t.Fatal(err)
 	}

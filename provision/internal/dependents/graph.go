@@ -39,7 +39,6 @@ var readWhole = []string{pods, statefulSets, daemonSets, storageClasses, objects
 
 const (
 	parallelLists = 16
-	pageSize      = "500"
 	onlyMetadata  = "application/json;as=PartialObjectMetadataList;g=meta.k8s.io;v=v1,application/json"
 )
 
@@ -133,29 +132,24 @@ func list(ctx context.Context, client rest.Interface, k objects.Kind, namespace 
 	if slices.Contains(readWhole, k.Resource().GroupResource().String()) {
 		accept = "application/json"
 	}
-	for next := ""; ; {
-		data, err := client.Get().AbsPath(prefix).NamespaceIfScoped(namespace, k.Namespaced && namespace != "").Resource(k.Name).
-			Param("limit", pageSize).Param("continue", next).SetHeader("Accept", accept).DoRaw(ctx)
-		if err != nil {
-			return nil, err
-		}
-		var page struct {
-			Metadata metav1.ListMeta  `json:"metadata"`
-			Items    []map[string]any `json:"items"`
-		}
-		if err := json.Unmarshal(data, &page); err != nil {
-			return nil, err
-		}
-		for _, item := range page.Items {
-			o := objects.Object{Unstructured: &unstructured.Unstructured{Object: item}, Resource: k.Resource()}
-			o.SetGroupVersionKind(k.Resource().GroupVersion().WithKind(k.Kind))
-			o.SetManagedFields(nil) // most of an object's size
-			all = append(all, o)
-		}
-		if next = page.Metadata.Continue; next == "" {
-			return all, nil
-		}
+	data, err := client.Get().AbsPath(prefix).NamespaceIfScoped(namespace, k.Namespaced && namespace != "").Resource(k.Name).
+		SetHeader("Accept", accept).DoRaw(ctx)
+	if err != nil {
+		return nil, err
 	}
+	var found struct {
+		Items []map[string]any `json:"items"`
+	}
+	if err := json.Unmarshal(data, &found); err != nil {
+		return nil, err
+	}
+	for _, item := range found.Items {
+		o := objects.Object{Unstructured: &unstructured.Unstructured{Object: item}, Resource: k.Resource()}
+		o.SetGroupVersionKind(k.Resource().GroupVersion().WithKind(k.Kind))
+		o.SetManagedFields(nil) // most of an object's size
+		all = append(all, o)
+	}
+	return all, nil
 }
 
 // IsCustom reports whether an API group is served by an operator's definition, not by Kubernetes.

@@ -8,6 +8,7 @@ import (
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
+	"github.com/ha-install/ha-install/provision/internal/paging"
 	"github.com/ha-install/ha-install/provision/internal/unlisted"
 	"github.com/ha-install/ha-install/provision/kube"
 	"github.com/ha-install/ha-install/provision/phase"
@@ -69,14 +70,20 @@ func Unlisted(ctx context.Context, s *session.Session) (unlisted.Nodes, error) {
 	})
 }
 
-// PageSize keeps a list of a large cluster within the client's timeout.
-const PageSize = 500
-
 // EachPod visits all pods of the cluster. It asks patiently.
 func EachPod(ctx context.Context, s *session.Session, visit func(corev1.Pod)) error {
-	for page := (metav1.ListOptions{Limit: PageSize}); ; {
+	return EachPodOf(ctx, s, metav1.NamespaceAll, "", visit)
+}
+
+// EachPodOf is EachPod for a namespace and a field selector. It holds only one page in memory.
+func EachPodOf(ctx context.Context, s *session.Session, namespace, fields string, visit func(corev1.Pod)) error {
+	for page := (metav1.ListOptions{FieldSelector: fields, Limit: paging.Size}); ; {
 		pods, err := Patiently(ctx, s, "the list of pods", func(ctx context.Context, client *kube.Client) (*corev1.PodList, error) {
-			return client.CoreV1().Pods(metav1.NamespaceAll).List(ctx, page)
+			pods, err := client.CoreV1().Pods(namespace).List(ctx, page)
+			if apierrors.IsResourceExpired(err) { // the client has tried the token that the server offered instead
+				return nil, phase.Final(err)
+			}
+			return pods, err
 		})
 		if err != nil {
 			return err

@@ -16,7 +16,9 @@ import (
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
+	"k8s.io/apimachinery/pkg/labels"
 
+	"github.com/ha-install/ha-install/provision/internal/podlist"
 	"github.com/ha-install/ha-install/provision/kube"
 )
 
@@ -107,6 +109,16 @@ func (c Controller) read(ctx context.Context, client *kube.Client) (*unstructure
 		return nil, fmt.Errorf("reading %s: %w", c, err)
 	}
 	return object, nil
+}
+
+// podsIn returns where the controller's pods are. Only the selector of a controller in apps/v1 has a known meaning.
+func (c Controller) podsIn(object *unstructured.Unstructured) podlist.Scope {
+	scope := podlist.Scope{Namespace: c.Namespace}
+	if c.APIVersion == "apps/v1" { // leaving out its matchExpressions selects more pods, never fewer
+		match, _, _ := unstructured.NestedStringMap(object.Object, "spec", "selector", "matchLabels")
+		scope.Labels = labels.Set(match).String()
+	}
+	return scope
 }
 
 // desired returns how many pods the object asks for, if it says so in a usual field.

@@ -13,6 +13,7 @@ import (
 	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
 
 	"github.com/ha-install/ha-install/provision/internal/parallel"
+	"github.com/ha-install/ha-install/provision/internal/podlist"
 	"github.com/ha-install/ha-install/provision/internal/podstate"
 	"github.com/ha-install/ha-install/provision/kube"
 )
@@ -43,31 +44,73 @@ const (
 	pullWithin = time.Minute
 )
 
-// Lagging returns the controllers that are below their levels. A controller that was deleted or
-// scaled down meanwhile owes nothing more.
-func Lagging(ctx context.Context, client *kube.Client, levels []Level) ([]Lag, error) {
-	owned, err := podsOf(ctx, client, levels)
+// surveyEvery is shorter than every patience, so no wait is given up while a controller lags unseen.
+const surveyEvery = 15 * time.Second
+
+// Poll finds the controllers that are below their levels, again and again. Most are back at once, so between
+// two surveys of all it reads only those that lagged.
+type Poll struct {
+	Levels []Level
+
+	behind   []Level
+	surveyed time.Time
+}
+
+// Lagging returns the controllers that are below their levels. It returns none only after a survey of all.
+// A controller that was deleted or scaled down meanwhile owes nothing more.
+func (p *Poll) Lagging(ctx context.Context, client *kube.Client) ([]Lag, error) {
+	if len(p.behind) > 0 && time.Since(p.surveyed) < surveyEvery {
+		if lags, err := p.examineBehind(ctx, client); err != nil || len(lags) > 0 {
+			return lags, err
+		}
+	}
+	scheduled, err := scheduledPods(ctx, client, p.Levels)
 	if err != nil {
 		return nil, err
 	}
-	lags, err := parallel.Try(requestsAtOnce, levels, func(l Level) (Lag, error) {
-		if pods := owned[l.Controller]; countReady(pods) < l.Ready {
-			return examine(ctx, client, l, pods)
-		}
-		return Lag{}, nil
+	owned := byController(scheduled)
+	p.behind = slices.DeleteFunc(slices.Clone(p.Levels), func(l Level) bool { return countReady(owned[l.Controller]) >= l.Ready })
+	p.surveyed = time.Now()
+	return p.examineBehind(ctx, client)
+}
+
+// examineBehind reads the controllers that lagged and their pods, and forgets those that are back.
+func (p *Poll) examineBehind(ctx context.Context, client *kube.Client) ([]Lag, error) {
+	type subject struct {
+		Level
+		object *unstructured.Unstructured
+	}
+	subjects, err := parallel.Try(requestsAtOnce, p.behind, func(l Level) (subject, error) {
+		object, err := l.read(ctx, client)
+		return subject{l, object}, err
 	})
 	if err != nil {
 		return nil, err
 	}
-	return slices.DeleteFunc(lags, func(l Lag) bool { return l.Ready >= l.Wanted }), nil
+	subjects = slices.DeleteFunc(subjects, func(s subject) bool { return s.object == nil })
+	scopes := make([]podlist.Scope, len(subjects))
+	for i, s := range subjects {
+		scopes[i] = s.podsIn(s.object)
+	}
+	pods, err := podlist.In(ctx, client, scopes, "")
+	if err != nil {
+		return nil, err
+	}
+	owned := byController(pods)
+	lags, err := parallel.Try(requestsAtOnce, subjects, func(s subject) (Lag, error) {
+		return examine(ctx, client, s.Level, s.object, owned[s.Controller]), nil
+	})
+	p.behind = nil
+	for i, lag := range lags {
+		if lag.Ready < lag.Wanted {
+			p.behind = append(p.behind, subjects[i].Level)
+		}
+	}
+	return slices.DeleteFunc(lags, func(l Lag) bool { return l.Ready >= l.Wanted }), err
 }
 
 // examine finds out why a controller is below its level.
-func examine(ctx context.Context, client *kube.Client, l Level, pods []corev1.Pod) (Lag, error) {
-	object, err := l.read(ctx, client)
-	if object == nil {
-		return Lag{}, err
-	}
+func examine(ctx context.Context, client *kube.Client, l Level, object *unstructured.Unstructured, pods []corev1.Pod) Lag {
 	asks, known := desired(object)
 	if !known {
 		asks = l.Ready
@@ -75,7 +118,7 @@ func examine(ctx context.Context, client *kube.Client, l Level, pods []corev1.Po
 	lag := Lag{Controller: l.Controller, Ready: countReady(pods), Wanted: min(l.Ready, asks)}
 	lag.Cause, lag.outlook = judgePods(pods)
 	if starting := lag.Cause != "" && lag.patience == 0; starting || lag.Ready >= lag.Wanted || len(pods) >= asks {
-		return lag, nil
+		return lag
 	}
 	refusal := tryNext(ctx, client, l.Controller, object, pods)
 	switch {
@@ -85,7 +128,7 @@ func examine(ctx context.Context, client *kube.Client, l Level, pods []corev1.Po
 	default:
 		lag.Cause, lag.outlook = cmp.Or(lastWarning(ctx, client, object), lag.Cause, "it has not created the missing pods"), outlook{}
 	}
-	return lag, nil
+	return lag
 }
 
 // tryNext asks whether the controller could create a pod now. Its events would not do: they outlive

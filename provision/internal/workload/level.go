@@ -2,15 +2,13 @@ package workload
 
 import (
 	"context"
-	"fmt"
 	"slices"
 	"strings"
-	"sync"
 
-	"golang.org/x/sync/errgroup"
 	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
+	"github.com/ha-install/ha-install/provision/internal/podlist"
 	"github.com/ha-install/ha-install/provision/internal/podstate"
 	"github.com/ha-install/ha-install/provision/kube"
 )
@@ -26,18 +24,52 @@ type Level struct {
 
 // Measure returns the levels of the pods' controllers. It omits those without a ready pod.
 func Measure(ctx context.Context, client *kube.Client, pods []corev1.Pod) ([]Level, error) {
-	var levels []Level
+	scheduled, err := scheduledPods(ctx, client, controllersOf(pods))
+	return levelsOf(pods, byController(scheduled)), err
+}
+
+// MeasureNodes is Measure for the pods that a drain would evict from each Node, by its name. One list serves all.
+func MeasureNodes(ctx context.Context, client *kube.Client) (map[string][]Level, error) {
+	scheduled, err := podlist.In(ctx, client, []podlist.Scope{{}}, podlist.Scheduled)
+	if err != nil {
+		return nil, err
+	}
+	evicted := map[string][]corev1.Pod{}
+	for _, p := range scheduled {
+		if !ended(&p) && !staysOnItsNode(&p) {
+			evicted[p.Spec.NodeName] = append(evicted[p.Spec.NodeName], p)
+		}
+	}
+	owned, levels := byController(scheduled), map[string][]Level{}
+	for node, pods := range evicted {
+		levels[node] = levelsOf(pods, owned)
+	}
+	return levels, nil
+}
+
+// staysOnItsNode reports whether a pod is static, or of a DaemonSet.
+func staysOnItsNode(p *corev1.Pod) bool {
+	_, static := p.Annotations[corev1.MirrorPodAnnotationKey]
+	owner := metav1.GetControllerOf(p)
+	return static || owner != nil && owner.Kind == "DaemonSet"
+}
+
+// controllersOf returns a level of zero for each controller of the pods.
+func controllersOf(pods []corev1.Pod) (levels []Level) {
 	for i := range pods {
 		if c, ok := ControllerOf(&pods[i]); ok {
 			levels = append(levels, Level{Controller: c})
 		}
 	}
-	levels = Merge(levels)
-	owned, err := podsOf(ctx, client, levels)
+	return Merge(levels)
+}
+
+func levelsOf(pods []corev1.Pod, owned map[Controller][]corev1.Pod) []Level {
+	levels := controllersOf(pods)
 	for i := range levels {
 		levels[i].Ready = countReady(owned[levels[i].Controller])
 	}
-	return slices.DeleteFunc(levels, func(l Level) bool { return l.Ready == 0 }), err
+	return slices.DeleteFunc(levels, func(l Level) bool { return l.Ready == 0 })
 }
 
 // Merge returns the highest level of each controller, sorted. The result is never nil.
@@ -54,34 +86,29 @@ func Merge(lists ...[]Level) []Level {
 	return merged
 }
 
-// podsOf lists each namespace of the levels once, and returns the pods that have not ended. We count
-// pods, because a controller's status lags, and custom ones have no common field for it.
-func podsOf(ctx context.Context, client *kube.Client, levels []Level) (map[Controller][]corev1.Pod, error) {
-	var mu sync.Mutex
-	var group errgroup.Group
-	group.SetLimit(requestsAtOnce)
-	owned, asked := map[Controller][]corev1.Pod{}, map[string]bool{}
-	for _, l := range levels {
-		if asked[l.Namespace] {
-			continue
-		}
-		asked[l.Namespace] = true
-		group.Go(func() error {
-			list, err := client.CoreV1().Pods(l.Namespace).List(ctx, metav1.ListOptions{})
-			if err != nil {
-				return fmt.Errorf("listing the pods of namespace %s: %w", l.Namespace, err)
-			}
-			mu.Lock()
-			defer mu.Unlock()
-			for _, p := range list.Items {
-				if c, ok := ControllerOf(&p); ok && p.Status.Phase != corev1.PodFailed && p.Status.Phase != corev1.PodSucceeded {
-					owned[c] = append(owned[c], p)
-				}
-			}
-			return nil
-		})
+// scheduledPods returns the pods in the levels' namespaces that have a Node. No others can be ready.
+func scheduledPods(ctx context.Context, client *kube.Client, levels []Level) ([]corev1.Pod, error) {
+	scopes := make([]podlist.Scope, len(levels))
+	for i, l := range levels {
+		scopes[i].Namespace = l.Namespace
 	}
-	return owned, group.Wait()
+	return podlist.In(ctx, client, scopes, podlist.Scheduled)
+}
+
+// byController groups the pods that have not ended. We count pods, because a controller's status lags,
+// and custom ones have no common field for it.
+func byController(pods []corev1.Pod) map[Controller][]corev1.Pod {
+	owned := map[Controller][]corev1.Pod{}
+	for _, p := range pods {
+		if c, ok := ControllerOf(&p); ok && !ended(&p) {
+			owned[c] = append(owned[c], p)
+		}
+	}
+	return owned
+}
+
+func ended(p *corev1.Pod) bool {
+	return p.Status.Phase == corev1.PodFailed || p.Status.Phase == corev1.PodSucceeded
 }
 
 func countReady(pods []corev1.Pod) (n int) {

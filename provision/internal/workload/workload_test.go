@@ -29,6 +29,7 @@ func podOf(c Controller, name string, ready bool) corev1.Pod {
 	}
 	p.OwnerReferences = []metav1.OwnerReference{owner}
 	if ready {
+		p.Spec.NodeName = "w-1"
 		p.Status.Conditions = []corev1.PodCondition{{Type: corev1.PodReady, Status: corev1.ConditionTrue}}
 	}
 	return p
@@ -96,7 +97,7 @@ func TestLagging(t *testing.T) {
 		api.Set("databases", "default", "db", kubeapi.Object{"spec": kubeapi.Object{"instances": 2}})
 		api.Set("pods", "default", "a", podOf(row.of, "a", true))
 		row.prepare(api)
-		lags, err := Lagging(t.Context(), &kube.Client{Interface: api.Clientset()}, []Level{{row.of, 2}})
+		lags, err := (&Poll{Levels: []Level{{row.of, 2}}}).Lagging(t.Context(), &kube.Client{Interface: api.Clientset()})
 		var got Lag
 		if len(lags) > 0 {
 			got = lags[0]
