@@ -12,6 +12,7 @@ import (
 	"github.com/prometheus/common/model"
 
 	"github.com/ha-install/ha-install/provision/internal/oneshot"
+	"github.com/ha-install/ha-install/provision/quorum"
 	"github.com/ha-install/ha-install/provision/units"
 	"github.com/ha-install/ha-install/templates/timing"
 )
@@ -20,11 +21,14 @@ const (
 	// defaultMetricsURL is where kubeadm's etcd manifests serve metrics.
 	defaultMetricsURL = "http://127.0.0.1:2381/metrics"
 	fsyncMetric       = "etcd_disk_wal_fsync_duration_seconds"
+	quotaMetric       = "etcd_server_quota_backend_bytes"
 )
 
-// fsyncP99 reads the 99th percentile of the member's WAL fsyncs since it
-// started, over the host's own connection.
-func fsyncP99(ctx context.Context, t Target) (units.Seconds, error) {
+// metrics are a member's, by name.
+type metrics map[string]*dto.MetricFamily
+
+// readMetrics asks over the host's own connection.
+func readMetrics(ctx context.Context, t Target) (metrics, error) {
 	ctx, cancel := timing.WithTimeout(ctx, CallTimeout, timing.RequestTrips)
 	defer cancel()
 	url := t.MetricsURL
@@ -33,7 +37,7 @@ func fsyncP99(ctx context.Context, t Target) (units.Seconds, error) {
 	}
 	req, err := http.NewRequestWithContext(ctx, http.MethodGet, url, nil)
 	if err != nil {
-		return 0, fmt.Errorf("%s: etcd metrics: %w", t.Name, err)
+		return nil, fmt.Errorf("%s: etcd metrics: %w", t.Name, err)
 	}
 	tr := oneshot.Transport{Dial: func(ctx context.Context, network, addr string) (net.Conn, error) {
 		ctx, cancel := timing.WithTimeout(ctx, DialTimeout, timing.CallTrips)
@@ -42,22 +46,38 @@ func fsyncP99(ctx context.Context, t Target) (units.Seconds, error) {
 	}}
 	resp, err := tr.RoundTrip(req)
 	if err != nil {
-		return 0, fmt.Errorf("%s: etcd metrics: %w", t.Name, err)
+		return nil, fmt.Errorf("%s: etcd metrics: %w", t.Name, err)
 	}
 	defer resp.Body.Close()
 	if resp.StatusCode != http.StatusOK {
-		return 0, fmt.Errorf("%s: etcd metrics: %s", t.Name, resp.Status)
+		return nil, fmt.Errorf("%s: etcd metrics: %s", t.Name, resp.Status)
 	}
 	parser := expfmt.NewTextParser(model.LegacyValidation)
 	families, err := parser.TextToMetricFamilies(resp.Body)
 	if err != nil {
-		return 0, fmt.Errorf("%s: etcd metrics: %w", t.Name, err)
+		return nil, fmt.Errorf("%s: etcd metrics: %w", t.Name, err)
 	}
-	f := families[fsyncMetric]
-	if f == nil || len(f.GetMetric()) == 0 {
-		return 0, fmt.Errorf("%s: etcd metrics: no %s", t.Name, fsyncMetric)
+	return families, nil
+}
+
+// first returns nil if the metric is missing.
+func (m metrics) first(name string) *dto.Metric {
+	if all := m[name].GetMetric(); len(all) > 0 {
+		return all[0]
 	}
-	return units.Seconds(quantile(f.GetMetric()[0].GetHistogram(), 0.99)), nil
+	return nil
+}
+
+// fsyncP99 is the 99th percentile of the member's WAL fsyncs since it started, or 0.
+func (m metrics) fsyncP99() units.Seconds {
+	return units.Seconds(quantile(m.first(fsyncMetric).GetHistogram(), 0.99))
+}
+
+// addQuota completes the status of an etcd before 3.6, which has its quota only among its metrics.
+func (m metrics) addQuota(s *quorum.Status) {
+	if s != nil && s.DBQuota == 0 {
+		s.DBQuota = max(int64(m.first(quotaMetric).GetGauge().GetValue()), 0) // a negative one turns the quota off
+	}
 }
 
 // quantile is the upper bound of the bucket that holds the q-th observation.

@@ -22,7 +22,7 @@ const catchUpBudget = 500 * time.Millisecond
 type Options struct {
 	ReadOnly bool // skip the write probe
 	Hash     bool // compare HashKV too
-	Disk     bool // read the members' fsync latency too
+	Disk     bool // read the members' fsync latency too, and the quota of an etcd before 3.6
 	Inputs   bool // attach the raw View to each row of the verdict
 	// NoSpace ignores NOSPACE alarms and skips the write probe, for the steps that precede disarming.
 	NoSpace bool
@@ -122,14 +122,14 @@ func (m *Members) view(ctx context.Context, t Target, led chan<- *conn, o Option
 			led <- c
 		}
 		var disk sync.WaitGroup
+		var figures metrics
 		if o.Disk && v.Via == "" {
-			disk.Go(func() {
-				p99, _ := fsyncP99(ctx, t)
-				v.FsyncP99 = units.Seconds(p99)
-			}) // an error only costs a warning
+			disk.Go(func() { figures, _ = readMetrics(ctx, t) }) // an error only costs a warning
 		}
 		m.details(ctx, c, &v)
 		disk.Wait()
+		v.FsyncP99 = figures.fsyncP99()
+		figures.addQuota(v.Last)
 	}
 	v.DownSince = m.downSince(t.PeerURL, v.Last != nil)
 	return v, c

@@ -20,5 +20,9 @@ func (m *Members) MemberStatus(ctx context.Context, host string) (quorum.Status,
 	if a.status == nil {
 		return quorum.Status{}, fmt.Errorf("%s: etcd: %w", host, errors.New(a.attempt.Err))
 	}
+	if a.status.DBQuota == 0 {
+		figures, _ := readMetrics(ctx, m.targets[at]) // without them, the quota stays unknown
+		figures.addQuota(a.status)
+	}
 	return *a.status, nil
 }

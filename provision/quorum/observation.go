@@ -63,7 +63,7 @@ type Status struct {
 	Revision     int64    `json:"revision"`
 	DBSize       int64    `json:"dbSize"`
 	DBInUse      int64    `json:"dbInUse"`
-	DBQuota      int64    `json:"dbQuota"` // 0: not reported (etcd before 3.6)
+	DBQuota      int64    `json:"dbQuota"` // 0: unknown; etcd before 3.6 has it only among its metrics
 	Version      string   `json:"version"`
 	Learner      bool     `json:"learner,omitempty"`
 	Errors       []string `json:"errors,omitempty"`

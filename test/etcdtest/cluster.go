@@ -13,6 +13,7 @@ import (
 
 	"go.etcd.io/etcd/server/v3/embed"
 	"go.uber.org/zap"
+	"google.golang.org/grpc"
 
 	"github.com/ha-install/ha-install/provision/etcd"
 	"github.com/ha-install/ha-install/provision/quorum"
@@ -27,6 +28,8 @@ type Cluster struct {
 	pki   pki
 	quota int64
 	token string // etcd's own default when empty
+
+	serving []grpc.ServerOption
 }
 
 // Member is one etcd, running or not.
@@ -176,6 +179,7 @@ func (m *Member) start() error {
 	m.c.pki.server(&cfg.ClientTLSInfo)
 	m.c.pki.server(&cfg.PeerTLSInfo)
 	cfg.QuotaBackendBytes = m.c.quota
+	cfg.GRPCAdditionalServerOptions = m.c.serving
 	cfg.UnsafeNoFsync = true
 	cfg.EnableGRPCGateway = false
 	cfg.ZapLoggerBuilder = embed.NewZapLoggerBuilder(zap.NewNop())
