@@ -103,7 +103,8 @@ func (t ScheduledRun) backupIfDue(ctx context.Context, run *phase.Runner, s *sch
 	if len(t.Config.Copies) > 0 {
 		err = t.copy(ctx, view, cfg, records, s, made.Path)
 	}
-	return "made " + note.Path + freed, errors.Join(err, t.prune(ctx, made))
+	err = errors.Join(err, t.prune(ctx, made))
+	return "made " + note.Path + freed + t.lackOfSpace(note.Bytes), err
 }
 
 // localBackups returns this master's complete backups of this cluster, newest first. The cluster

@@ -6,12 +6,16 @@ import (
 	"errors"
 	"fmt"
 	"net"
+	"path/filepath"
 
 	"github.com/ha-install/ha-install/provision/backup"
 	"github.com/ha-install/ha-install/provision/etcd"
+	"github.com/ha-install/ha-install/provision/internal/diskspace"
+	"github.com/ha-install/ha-install/provision/kubehost"
 	"github.com/ha-install/ha-install/provision/phase"
 	"github.com/ha-install/ha-install/provision/schedule"
 	"github.com/ha-install/ha-install/provision/snapshot"
+	"github.com/ha-install/ha-install/provision/units"
 )
 
 // takeFreeingSpace takes the backup. If the disk is full, it prunes early and tries once more.
@@ -32,6 +36,18 @@ func (t ScheduledRun) takeFreeingSpace(ctx context.Context, run *phase.Runner, d
 		return note, made, "", fmt.Errorf("%s: %w", freed, err)
 	}
 	return note, made, "; " + freed, nil
+}
+
+// lackOfSpace is a suffix for the run's outcome if etcd's disk now lacks the space for a repair. That refuses no
+// backup, and deletes none that is to be kept: space can be freed before a restore, but a missing backup is lost.
+func (t ScheduledRun) lackOfSpace(database int64) string {
+	free, err := diskspace.Free(filepath.Join(t.Root, kubehost.EtcdDir))
+	needed := diskspace.ForRepairs(database)
+	if err != nil || free >= needed { // status reports a disk that cannot be read
+		return ""
+	}
+	return fmt.Sprintf("; warning: %s has %s free, and a restore needs %s: lower spec.backup.keep, or free space",
+		kubehost.EtcdDir, units.Bytes(free), units.Bytes(needed))
 }
 
 // takeOrAdopt takes the period's backup, or adopts one that was taken but not recorded.

@@ -8,12 +8,14 @@ import (
 	"path"
 	"slices"
 	"strings"
+	"sync"
 	"time"
 
 	"github.com/ha-install/ha-install/inventory"
 	"github.com/ha-install/ha-install/provision/bundle"
 	"github.com/ha-install/ha-install/provision/host"
 	"github.com/ha-install/ha-install/provision/hostfacts"
+	"github.com/ha-install/ha-install/provision/internal/parallel"
 	"github.com/ha-install/ha-install/provision/kubehost"
 	"github.com/ha-install/ha-install/provision/layout"
 	"github.com/ha-install/ha-install/provision/netpolicy"
@@ -71,6 +73,9 @@ func RunPreflight(ctx context.Context, s *session.Session, software *bundle.Bund
 		options.Packages, options.Distributions, options.Architectures, firewall = true, nil, nil, upstream.KubeRouterImage
 	}
 	options.NetworkPolicy = netpolicy.Decide(cni, netpolicy.State{New: options.CAFingerprint == "", Image: firewall}) == netpolicy.Install
+	if options.CAFingerprint != "" {
+		options.Database = sync.OnceValue(func() int64 { return databaseSize(ctx, s) })
+	}
 	if probeDisks {
 		options.DiskProbe = func(ctx context.Context, name string, cmd host.Command) (out []byte, _ error) {
 			err := phase.Nudge(ctx, func(ctx context.Context) (err error) {
@@ -81,6 +86,15 @@ func RunPreflight(ctx context.Context, s *session.Session, software *bundle.Bund
 		}
 	}
 	return preflight.Run(ctx, s.Cluster, readers, options)
+}
+
+// databaseSize returns the largest database of the members that answer, since any may be the leader that sends its own.
+func databaseSize(ctx context.Context, s *session.Session) int64 {
+	sizes := parallel.Map(s.Connected(s.Cluster.ControlPlanes()), func(ih inventory.Host) int64 {
+		member, _ := s.Etcd.MemberStatus(ctx, ih.Name) // a master that has yet to join has none
+		return member.DBSize
+	})
+	return slices.Max(append(sizes, 0))
 }
 
 // runningCAFingerprint returns the CA fingerprint of the running cluster, or "" if there is

@@ -116,6 +116,12 @@ var hostRows = []hostRow{
 	{"exactly the sum is enough", "cp-1", func(_ *inventory.Cluster, f *hostfacts.Facts, _ *Options) { setDisk(f, 4374, 5000) }, "", ""},
 	{"less than 15 % free makes the kubelet delete images", "w-1", func(_ *inventory.Cluster, f *hostfacts.Facts, _ *Options) { setDisk(f, 14000, 100000) }, "Disk warning", "14000 MB"},
 	{"a master of this cluster has its images already", "cp-1", func(_ *inventory.Cluster, f *hostfacts.Facts, _ *Options) { setDisk(f, 1000, 5000); f.Journal = "lab" }, "", ""},
+	{"a new master needs space for the cluster's database", "cp-1", joining(3350+2239, false), "Disk error", "5589 MB free"},
+	{"space for the join alone earns a warning", "cp-1", joining(3350+2240, false), "Disk warning", "5590 MB free"},
+	{"space for a restore after the join is enough", "cp-1", joining(3350+6336, false), "", ""},
+	{"a member has the database already", "cp-1", joining(2000, true), "", ""},
+	{"unless it is replaced in place", "cp-1", joining(2000, true, "cp-1"), "Disk error", "2000 MB free"},
+	{"a worker gets no database", "w-1", joining(3350, false), "", ""},
 	{"a small disk under etcd alone is named", "cp-1", func(_ *inventory.Cluster, f *hostfacts.Facts, _ *Options) {
 		f.Disks[1].Mount, f.Disks[1].AvailMB = "/var/lib/etcd", 500
 	}, "Disk error", "on /var/lib/etcd"},
@@ -279,6 +285,17 @@ var hostRows = []hostRow{
 	{"files on a balancer are a warning", "lb-1", func(_ *inventory.Cluster, f *hostfacts.Facts, _ *Options) {
 		f.Files = []string{"/etc/kubernetes/admin.conf"}
 	}, "ForeignFiles warning", "admin.conf"},
+}
+
+// joining gives the cluster a database of 2 GiB, and the host that many free MB.
+func joining(free int64, member bool, replaced ...string) func(*inventory.Cluster, *hostfacts.Facts, *Options) {
+	return func(_ *inventory.Cluster, f *hostfacts.Facts, o *Options) {
+		setDisk(f, free, 10000)
+		o.Database, o.Replaced = func() int64 { return 2 << 30 }, replaced
+		if member {
+			f.Journal, f.Files = "lab", append(f.Files, "/var/lib/etcd/member")
+		}
+	}
 }
 
 func setDisk(f *hostfacts.Facts, avail, size int64) {

@@ -7,6 +7,8 @@ import (
 
 	"github.com/ha-install/ha-install/inventory"
 	"github.com/ha-install/ha-install/provision/hostfacts"
+	"github.com/ha-install/ha-install/provision/internal/diskspace"
+	"github.com/ha-install/ha-install/provision/units"
 )
 
 // diskRequirement is what must be free under a path before an install.
@@ -43,6 +45,8 @@ type fileSystemDemand struct {
 	disk       hostfacts.Disk
 	paths      []string
 	mb, inodes int64
+	// repairsMB is what the repairs of a new master's database need beyond mb.
+	repairsMB int64
 }
 
 // demandByFileSystem groups the requirements by file system. A host of this cluster needs less, because
@@ -65,10 +69,30 @@ func demandByFileSystem(s checkedHost) ([]*fileSystemDemand, error) {
 		if s.ours() {
 			n.mb, n.inodes = max(n.mb/10, StagingMB), n.inodes/10
 		}
+		if n.path == etcdDir(s.cluster) && s.is(inventory.RoleControlPlane) {
+			if database := databaseToReceive(s); database > 0 {
+				n.path += " with its database of " + units.Bytes(database)
+				n.mb = max(n.mb, megabytes(diskspace.ForJoin(database)))
+				l.repairsMB = max(megabytes(diskspace.ForNewMaster(database))-n.mb, 0)
+			}
+		}
 		l.paths, l.mb, l.inodes = append(l.paths, n.path), l.mb+n.mb, l.inodes+n.inodes
 	}
 	return list, nil
 }
+
+// databaseToReceive is 0 unless the master has yet to join a running cluster. The data of a host that
+// is replaced in place is moved aside, and frees nothing.
+func databaseToReceive(s checkedHost) int64 {
+	member := slices.Contains(s.facts.Files, etcdDir(s.cluster)+"/member")
+	if s.opt.Database == nil || member && !slices.Contains(s.opt.Replaced, s.host.Name) {
+		return 0
+	}
+	return s.opt.Database()
+}
+
+// megabytes rounds up to df's unit.
+func megabytes(bytes int64) int64 { return (bytes + 1<<20 - 1) >> 20 }
 
 func decideDisk(s checkedHost) []verdict {
 	list, err := demandByFileSystem(s)
@@ -82,6 +106,8 @@ func decideDisk(s checkedHost) []verdict {
 		switch {
 		case l.disk.AvailMB < l.mb:
 			out = append(out, fail(seen, fmt.Sprintf("%d MB for %s", l.mb, strings.Join(l.paths, ", ")), fix)...)
+		case l.disk.AvailMB < l.mb+l.repairsMB:
+			out = append(out, warn(seen, fmt.Sprintf("%d MB: with less, this master can join, but a restore refuses it", l.mb+l.repairsMB), fix)...)
 		case s.node() && l.disk.AvailMB*100 < l.disk.SizeMB*imageFloorPercent:
 			out = append(out, warn(seen, fmt.Sprintf("%d %% free: with less, the kubelet evicts pods and deletes images", imageFloorPercent), fix)...)
 		default:

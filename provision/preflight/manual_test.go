@@ -9,6 +9,7 @@ import (
 
 	"github.com/ha-install/ha-install/inventory"
 	"github.com/ha-install/ha-install/provision/distribution"
+	"github.com/ha-install/ha-install/provision/internal/diskspace"
 )
 
 // TestTheManualStatesWhatIsEnforced builds the figures of the page on requirements from the checks' own limits.
@@ -18,7 +19,7 @@ func TestTheManualStatesWhatIsEnforced(t *testing.T) {
 		t.Fatal(err)
 	}
 	quoted := func(tools []string, between string) string { return "`" + strings.Join(tools, "`"+between+"`") + "`" }
-	for _, want := range slices.Concat(rowsByRole(), rowsOfReleases(), []string{
+	for _, want := range slices.Concat(rowsByRole(), rowsByDatabase(), rowsOfReleases(), []string{
 		fmt.Sprintf("| up to %s | The disk passes. |", fsyncWarn),
 		fmt.Sprintf("| more than %s | `apply` warns. |", fsyncWarn),
 		fmt.Sprintf("| more than %s, and the mean is above %s | `apply` refuses", fsyncRefuse, fsyncBurstMean),
@@ -73,6 +74,15 @@ func rowsByRole() (rows []string) {
 	row("TCP ports that nothing else uses", func(role inventory.Role) string {
 		return strings.ReplaceAll(strings.Trim(fmt.Sprint(portsOf(c, inventory.Host{Role: role})), "[]"), " ", ", ")
 	})
+	return rows
+}
+
+// rowsByDatabase returns the cells for the disk in the table of database sizes.
+func rowsByDatabase() (rows []string) {
+	for _, size := range []int64{1 << 30, 2 << 30, 4 << 30, 8 << 30} {
+		inGiB := func(rule func(int64) int64) string { return fmt.Sprintf("%.1f GiB", float64(rule(size))/(1<<30)) }
+		rows = append(rows, fmt.Sprintf("\n| %d GiB | %s | %s | %s |", size>>30, inGiB(diskspace.ForJoin), inGiB(diskspace.ForRepairs), inGiB(diskspace.ForNewMaster)))
+	}
 	return rows
 }
 

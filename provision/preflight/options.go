@@ -30,6 +30,8 @@ type Options struct {
 	Ours func(hostName string) bool
 	// DiskProbe measures the latency of etcd's disk; nil skips that check.
 	DiskProbe Probe
+	// Database returns the size in bytes of the running cluster's database, or 0. It may be nil.
+	Database func() int64
 	// Repair compares the hosts' clocks with each other. This machine's clock then only earns a warning.
 	Repair bool
 	// ListenAlways listens for foreign VRRP adverts even on balancers that already use
