@@ -36,8 +36,8 @@ func newCertsTurn() *cobra.Command {
 		}
 		timer.Operation.Operator = "timer@" + timer.Config.Host
 		outcome, err := timer.Run(c.Context(), &phase.Runner{})
-		// The timer fires often, so log only the runs that have renewed.
-		if strings.HasPrefix(outcome, "renewed ") || outcome != "" && cli.OnTerminal(c) {
+		// The timer fires often, so log only the runs that have changed something.
+		if strings.HasPrefix(outcome, "renewed ") || strings.Contains(outcome, "defragmented ") || outcome != "" && cli.OnTerminal(c) {
 			fmt.Fprintln(c.OutOrStdout(), outcome)
 		}
 		return err

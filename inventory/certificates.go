@@ -36,15 +36,23 @@ func (c *Cluster) CertificateLifetime() time.Duration {
 func (v *validator) certificates() {
 	const path = "spec.certificates.window"
 	c := v.c.Spec.Certificates
-	switch w, err := window.Parse(c.Window); {
-	case err != nil:
-		v.err(path, err.Error(), "its times are in UTC, and it names no time zone")
-	case w.Length() < shortestWindow:
-		v.err(path, "is open for only "+w.Length().String(), "want an hour or more, so that every master gets its turn")
-	case v.Given(path) && !v.Given("spec.certificates.autoRenew"):
+	if v.window(path, c.Window) && v.Given(path) && !v.Given("spec.certificates.autoRenew") {
 		v.err(path, "has no effect without autoRenew", "set spec.certificates.autoRenew to true")
 	}
 	if lifetime := v.c.CertificateLifetime(); c.AutoRenew && lifetime < shortestLifetime {
 		v.err("spec.kubeadm.clusterConfiguration."+validityField, lifetime.String()+" is too short for the masters to renew in turn", "want 3m or more")
 	}
+}
+
+// window reports whether the masters can take their turns in a window.
+func (v *validator) window(path, text string) bool {
+	switch w, err := window.Parse(text); {
+	case err != nil:
+		v.err(path, err.Error(), "its times are in UTC, and it names no time zone")
+	case w.Length() < shortestWindow:
+		v.err(path, "is open for only "+w.Length().String(), "want an hour or more, so that every master gets its turn")
+	default:
+		return true
+	}
+	return false
 }

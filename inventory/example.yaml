@@ -131,6 +131,10 @@ spec:
     autoRenew: true
     # window: "Sat,Sun 02:00-05:00" # in UTC; default: at any time
 
+  # The masters defragment etcd by themselves, one at a time, in this window (UTC).
+  # etcd:
+  #   defragmentWindow: "Sun 03:00-05:00"
+
   # Your own CA, laid out like /etc/kubernetes/pki; default: a new CA.
   # pki:
   #   directory: pki

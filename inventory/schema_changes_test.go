@@ -98,6 +98,7 @@ var changes = map[string]string{
 	"Software.versions":       changeUpgrade,
 
 	"Spec.certificates": changeApply,
+	"Spec.etcd":         changeApply,
 
 	"Backup.schedule":   changeBackup + " To stop scheduled backups, remove the field and run backup schedule --off.",
 	"Backup.keep":       changeBackup,

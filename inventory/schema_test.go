@@ -124,7 +124,7 @@ func TestSchemaKnowsEveryField(t *testing.T) {
 		reflect.TypeFor[Cluster](), reflect.TypeFor[Metadata](), reflect.TypeFor[Spec](), reflect.TypeFor[Kubernetes](),
 		reflect.TypeFor[Endpoint](), reflect.TypeFor[LoadBalancer](), reflect.TypeFor[SSH](), reflect.TypeFor[Bastion](),
 		reflect.TypeFor[Host](), reflect.TypeFor[Group](), reflect.TypeFor[Taint](), reflect.TypeFor[Network](), reflect.TypeFor[IPv6Networks](), reflect.TypeFor[CNI](), reflect.TypeFor[Cilium](),
-		reflect.TypeFor[Software](), reflect.TypeFor[Mirror](), reflect.TypeFor[SoftwareVersions](), reflect.TypeFor[PKI](), reflect.TypeFor[Certificates](), reflect.TypeFor[Preflight](), reflect.TypeFor[Backup](), reflect.TypeFor[BackupCopy](), reflect.TypeFor[Kubeadm](),
+		reflect.TypeFor[Software](), reflect.TypeFor[Mirror](), reflect.TypeFor[SoftwareVersions](), reflect.TypeFor[PKI](), reflect.TypeFor[Certificates](), reflect.TypeFor[Etcd](), reflect.TypeFor[Preflight](), reflect.TypeFor[Backup](), reflect.TypeFor[BackupCopy](), reflect.TypeFor[Kubeadm](),
 		reflect.TypeFor[Authentication](), reflect.TypeFor[JWTAuthenticator](), reflect.TypeFor[Issuer](), reflect.TypeFor[ClaimValidationRule](),
 		reflect.TypeFor[AddonLogin](), reflect.TypeFor[Adoption](), reflect.TypeFor[Arg](), reflect.TypeFor[Frontend](), reflect.TypeFor[Proxy](), reflect.TypeFor[Registry](),
 		reflect.TypeFor[ClaimMappings](), reflect.TypeFor[PrefixedClaim](), reflect.TypeFor[Claim](), reflect.TypeFor[ExtraMapping](), reflect.TypeFor[UserValidationRule](),
@@ -155,8 +155,8 @@ func TestSchemaKnowsEveryField(t *testing.T) {
 			}
 		}
 	}
-	if got := len(defs) + 1; got != 40 {
-		t.Errorf("%d types in the schema, 40 in this test", got)
+	if got := len(defs) + 1; got != 41 {
+		t.Errorf("%d types in the schema, 41 in this test", got)
 	}
 }
 

@@ -69,6 +69,8 @@ type Spec struct {
 	PKI PKI `json:"pki,omitempty"`
 	// Whether and when the masters renew their own certificates.
 	Certificates Certificates `json:"certificates,omitzero"`
+	// The upkeep of etcd that the masters do by themselves.
+	Etcd Etcd `json:"etcd,omitzero"`
 	// Exceptions to the checks that run before a host is changed.
 	Preflight Preflight `json:"preflight,omitempty"`
 	// When etcd is backed up, who can read the keys in a backup, and where copies go.

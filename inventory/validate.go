@@ -45,6 +45,7 @@ func validate(s *strictyaml.Source, c *Cluster) {
 	v.software()
 	v.pki()
 	v.certificates()
+	v.etcd()
 	v.preflight()
 	v.copies()
 	v.escapedCharacters()

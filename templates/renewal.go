@@ -19,18 +19,29 @@ const (
 	renewalLabelPath = systemdDir + RenewalService + ".d/15-ha-install-enterprise.conf"
 )
 
-// RenewalConfig tells a master how to renew its certificates.
+// RenewalConfig tells a master how to renew its certificates, and when to defragment its etcd member.
 type RenewalConfig struct {
 	Cluster  string        `json:"cluster"`
 	Host     string        `json:"host"`
 	Address  string        `json:"address"` // the host's internal one
 	Lifetime time.Duration `json:"lifetimeNanoseconds"`
 	Window   string        `json:"window,omitempty"` // in UTC; see window.Parse
+	// NoRenewal means that the timer is there only to defragment. A file without it renews, as it always did.
+	NoRenewal        bool   `json:"noRenewal,omitempty"`
+	DefragmentWindow string `json:"defragmentWindow,omitempty"` // like Window; "" never defragments
+}
+
+// NeedsRenewalTimer reports whether the inventory gives that timer anything to do.
+func NeedsRenewalTimer(c *inventory.Cluster) bool {
+	return c.Spec.Certificates.AutoRenew || c.Spec.Etcd.DefragmentWindow != ""
 }
 
 // RenewalConfigOf returns a master's configuration.
 func RenewalConfigOf(c *inventory.Cluster, ih inventory.Host) RenewalConfig {
-	return RenewalConfig{Cluster: c.Metadata.Name, Host: ih.Name, Address: ih.IP().String(), Lifetime: c.CertificateLifetime(), Window: c.Spec.Certificates.Window}
+	return RenewalConfig{
+		Cluster: c.Metadata.Name, Host: ih.Name, Address: ih.IP().String(), Lifetime: c.CertificateLifetime(), Window: c.Spec.Certificates.Window,
+		NoRenewal: NeedsRenewalTimer(c) && !c.Spec.Certificates.AutoRenew, DefragmentWindow: c.Spec.Etcd.DefragmentWindow,
+	}
 }
 
 // RenewalMargins are the times before its expiry at which a certificate gets attention.

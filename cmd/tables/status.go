@@ -55,6 +55,7 @@ func renderStatus(out io.Writer, st status.Status) error {
 	for _, r := range st.Running {
 		fmt.Fprintf(out, "\nrunning for %s: %s, on %s (`history` shows it)\n", r.Age, r.Holder, strings.Join(r.Hosts, ", "))
 	}
+	renderList(out, "moved aside", movedAsideLines(st.MovedAside))
 	renderList(out, "warnings", nonQuorumWarnings(st))
 	renderProblems(out, st)
 	_, err := fmt.Fprintf(out, "\n%s  (%s)\n", st.State, st.Took)

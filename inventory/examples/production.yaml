@@ -21,6 +21,8 @@ spec:
       identityFiles: [~/.ssh/jump]
   certificates:
     autoRenew: true # without it, the certificates expire after a year
+  etcd:
+    defragmentWindow: "Sun 03:00-05:00" # UTC
   hosts:
     - {name: cp-1, address: 10.0.0.11, role: control-plane}
     - {name: cp-2, address: 10.0.0.12, role: control-plane}

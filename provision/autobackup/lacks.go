@@ -12,6 +12,7 @@ import (
 	"github.com/ha-install/ha-install/provision/node"
 	"github.com/ha-install/ha-install/provision/phase"
 	"github.com/ha-install/ha-install/provision/session"
+	"github.com/ha-install/ha-install/templates"
 )
 
 // Lacks says why this machine cannot set up each of the masters' timers. The zero value lacks nothing.
@@ -28,7 +29,7 @@ func FindLacks(ctx context.Context, s *session.Session) (l Lacks, err error) {
 	if l.backups = CheckCredentials(ctx, s); l.backups == nil && s.Cluster.Spec.Backup.Schedule != "" {
 		l.backups, err = lackOfProgram(ctx, s, program)
 	}
-	if err == nil && s.Cluster.Spec.Certificates.AutoRenew {
+	if err == nil && templates.NeedsRenewalTimer(s.Cluster) {
 		l.renewal, err = lackOfProgram(ctx, s, renewalProgram)
 	}
 	return l, err
@@ -54,7 +55,7 @@ func (l Lacks) Stages(k *node.Kit) []phase.Stage {
 		backups = postponed("no-schedule", "scheduled backups", l.backups)
 	}
 	if l.renewal != nil {
-		renewal = postponed("no-renewal", "the renewal of certificates", l.renewal)
+		renewal = postponed("no-renewal", renewalTimerJobs(k.Cluster), l.renewal)
 	}
 	return append(backups, renewal...)
 }

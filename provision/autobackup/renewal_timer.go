@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"slices"
+	"strings"
 
 	"github.com/ha-install/ha-install/inventory"
 	"github.com/ha-install/ha-install/provision/failure"
@@ -15,23 +16,42 @@ import (
 	"github.com/ha-install/ha-install/templates"
 )
 
-// renewalProgram is program, with an error that speaks of renewal.
+// renewalProgram is program, with an error that speaks of the timer's work.
 func renewalProgram(ctx context.Context, s *session.Session, ih inventory.Host) (host.File, error) {
 	f, err := program(ctx, s, ih)
-	if unfit, is := errors.AsType[*failure.ConflictError](err); is {
-		err = &failure.ConflictError{
-			What: "the masters need this program to renew their certificates, and cannot run it", Why: unfit.Why,
-			Run: unfit.Run + "; or set spec.certificates.autoRenew to false",
-		}
+	unfit, is := errors.AsType[*failure.ConflictError](err)
+	if !is {
+		return f, err
 	}
-	return f, err
+	var work, undo []string
+	if s.Cluster.Spec.Certificates.AutoRenew {
+		work, undo = append(work, "renew their certificates"), append(undo, "set spec.certificates.autoRenew to false")
+	}
+	if s.Cluster.Spec.Etcd.DefragmentWindow != "" {
+		work, undo = append(work, "defragment etcd"), append(undo, "remove spec.etcd.defragmentWindow")
+	}
+	return f, &failure.ConflictError{
+		What: "the masters need this program to " + strings.Join(work, " and to ") + ", and cannot run it", Why: unfit.Why,
+		Run: unfit.Run + "; or " + strings.Join(undo, ", and "),
+	}
 }
 
-// RenewalStages gives every master the timer that renews its certificates, if the inventory asks for
-// it. Otherwise it removes the timer from the masters that have one.
+func renewalTimerJobs(c *inventory.Cluster) string {
+	var jobs []string
+	if c.Spec.Certificates.AutoRenew {
+		jobs = append(jobs, "the renewal of certificates")
+	}
+	if c.Spec.Etcd.DefragmentWindow != "" {
+		jobs = append(jobs, "the defragmentation of etcd")
+	}
+	return strings.Join(jobs, " and ")
+}
+
+// RenewalStages gives every master the timer that renews its certificates and defragments its etcd member,
+// if the inventory asks for either. Otherwise it removes the timer from the masters that have one.
 func RenewalStages(k *node.Kit) []phase.Stage {
 	masters := k.Cluster.ControlPlanes()
-	if k.Cluster.Spec.Certificates.AutoRenew {
+	if templates.NeedsRenewalTimer(k.Cluster) {
 		return []phase.Stage{k.InSequence(masters, renewalTimer(k.Cluster).install)}
 	}
 	if masters = slices.DeleteFunc(masters, func(ih inventory.Host) bool { return !k.Facts[ih.Name].HasRenewalTimer() }); len(masters) == 0 {

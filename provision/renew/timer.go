@@ -1,12 +1,14 @@
 package renew
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
 	"fmt"
 	"net/netip"
 	"os"
+	"strings"
 	"time"
 
 	"github.com/ha-install/ha-install/inventory"
@@ -21,7 +23,8 @@ import (
 	"github.com/ha-install/ha-install/templates"
 )
 
-// Timer is one run of the renewal timer on a master. It reaches no other host.
+// Timer is one run of the renewal timer on a master. It changes no other host. If the inventory has a window
+// for that, it also defragments the master's etcd member.
 //
 // etcd and the API server read their certificates from disk again while they run, so neither
 // restarts, and quorum is never at stake. Only the controller manager and the scheduler do.
@@ -33,17 +36,25 @@ type Timer struct {
 	Dial      session.Dial
 	// TakeTurn returns a context that ends with the turn, and the function that gives the turn back.
 	TakeTurn func(context.Context, *session.Session) (context.Context, func(), error)
+	// TakeLongTurn is TakeTurn for a defragmentation.
+	TakeLongTurn func(context.Context, *session.Session) (context.Context, func(), error)
 }
 
 // LoadTimer reads the configuration of the timer on this master.
 func LoadTimer(file string, op session.Operation) (Timer, error) {
-	t := Timer{Operation: op, State: templates.RenewalStatePath, Dial: dialLocal, TakeTurn: takeTurn}
+	t := Timer{
+		Operation: op, State: templates.RenewalStatePath, Dial: dialLocal,
+		TakeTurn: turnBy((*schedule.Records).TakeRenewal), TakeLongTurn: turnBy((*schedule.Records).TakeDefragmentation),
+	}
 	data, err := os.ReadFile(file)
 	if err == nil {
 		err = json.Unmarshal(data, &t.Config)
 	}
 	if err == nil {
 		_, err = window.Parse(t.Config.Window)
+	}
+	if err == nil {
+		_, err = window.Parse(t.Config.DefragmentWindow)
 	}
 	if _, bad := netip.ParseAddr(t.Config.Address); err == nil && (bad != nil || t.Config.Host == "" || t.Config.Lifetime <= 0) {
 		err = errors.New("it lacks the host, its address or the lifetime")
@@ -75,17 +86,21 @@ func openRecords(ctx context.Context, s *session.Session) (*schedule.Records, sc
 	return records, view, err
 }
 
-func takeTurn(ctx context.Context, s *session.Session) (context.Context, func(), error) {
-	records, view, err := openRecords(ctx, s)
-	if err != nil {
-		return nil, nil, err
+type turnTaker func(*schedule.Records, context.Context, schedule.View) (*schedule.Turn, context.Context, error)
+
+func turnBy(take turnTaker) func(context.Context, *session.Session) (context.Context, func(), error) {
+	return func(ctx context.Context, s *session.Session) (context.Context, func(), error) {
+		records, view, err := openRecords(ctx, s)
+		if err != nil {
+			return nil, nil, err
+		}
+		turn, working, err := take(records, ctx, view)
+		if err != nil {
+			records.Close()
+			return nil, nil, err
+		}
+		return working, func() { turn.End(ctx); records.Close() }, nil
 	}
-	turn, working, err := records.TakeRenewal(ctx, view)
-	if err != nil {
-		records.Close()
-		return nil, nil, err
-	}
-	return working, func() { turn.End(ctx); records.Close() }, nil
 }
 
 // connect returns a session whose only host is this master.
@@ -97,12 +112,14 @@ func (t Timer) connect(ctx context.Context) *ownRenewal {
 	return &ownRenewal{Session: s, self: ih, lifetime: t.Config.Lifetime}
 }
 
-// Check verifies that this master could renew: it has the keys of its CAs, and etcd answers.
+// Check verifies that this master could do its work: etcd answers, and for a renewal it has the keys of its CAs.
 func (t Timer) Check(ctx context.Context) error {
 	r := t.connect(ctx)
 	defer r.Close()
-	if _, err := r.plan(ctx); err != nil {
-		return err
+	if !t.Config.NoRenewal {
+		if _, err := r.plan(ctx); err != nil {
+			return err
+		}
 	}
 	records, _, err := openRecords(ctx, r.Session)
 	if err == nil {
@@ -111,26 +128,39 @@ func (t Timer) Check(ctx context.Context) error {
 	return err
 }
 
-// Run renews what is due, if it is this master's turn. It records the outcome in the state file.
+// Run renews and defragments what is due, if it is this master's turn. It records the outcomes in the state file.
 func (t Timer) Run(ctx context.Context, run *phase.Runner) (outcome string, err error) {
-	last, _ := schedule.ReadState(t.State) // the state is only history
+	last, _ := schedule.ReadRenewalState(t.State) // the state is only history
+	var now schedule.RenewalState
+	if !t.Config.NoRenewal {
+		now.State, err = t.renew(ctx, run, last.State)
+	}
+	now.At = time.Now().UTC()
+	now.Since = cmp.Or(last.Since, now.At)
+	outcome = now.Outcome
+	if t.Config.DefragmentWindow != "" {
+		now.Defragmentation = last.Defragmentation
+		said, failed := t.defragment(ctx, run, &now)
+		outcome = strings.Trim(outcome+"; "+said, "; ")
+		err = errors.Join(err, failed)
+	}
+	return outcome, errors.Join(err, now.Write(t.State))
+}
+
+func (t Timer) renew(ctx context.Context, run *phase.Runner, last schedule.State) (now schedule.State, err error) {
 	r := t.connect(ctx)
 	defer r.Close()
-	outcome, err = t.renewIfDue(ctx, r, run)
-	now := schedule.State{Since: last.Since, At: time.Now().UTC(), Outcome: outcome}
-	if now.Since.IsZero() {
-		now.Since = now.At
-	}
+	now.Outcome, err = t.renewIfDue(ctx, r, run)
 	if w, waits := errors.AsType[waiting](err); waits { // a failure stays on record until the next attempt
 		now.Outcome, now.Err, err = string(w), last.Err, nil
 	}
 	if err = errors.Join(err, r.obstacles); err != nil {
 		now.Err = err.Error()
 	}
-	return now.Outcome, errors.Join(err, now.Write(t.State))
+	return now, err
 }
 
-// waiting says why a renewal that is due has to wait. It is no failure.
+// waiting says why work that is due has to wait. It is no failure.
 type waiting string
 
 func (w waiting) Error() string { return string(w) }
@@ -177,17 +207,20 @@ func (t Timer) renewIfDue(ctx context.Context, r *ownRenewal, run *phase.Runner)
 
 // requireIdle leaves the master alone while an operator works on it, or has a restore to finish.
 func (r *ownRenewal) requireIdle(ctx context.Context) error {
-	h := r.On(r.self.Name)
-	busy, err := h.Holder(ctx)
-	if busy != nil {
-		return waiting("waits for " + busy.Holder.String())
-	}
-	if err != nil {
+	if err := r.requireUnlocked(ctx); err != nil {
 		return err
 	}
-	own, err := gatekeeper.ReadHost(ctx, h, r.self.Role)
+	own, err := gatekeeper.ReadHost(ctx, r.On(r.self.Name), r.self.Role)
 	if err != nil {
 		return err
 	}
 	return gatekeeper.Admit(timerVerb, gatekeeper.Find(r.Cluster, gatekeeper.Reading{Hosts: map[string]gatekeeper.Host{r.self.Name: own}})).Refusal
+}
+
+func (r *ownRenewal) requireUnlocked(ctx context.Context) error {
+	busy, err := r.On(r.self.Name).Holder(ctx)
+	if busy != nil {
+		return waiting("waits for " + busy.Holder.String())
+	}
+	return err
 }

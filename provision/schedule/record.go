@@ -70,8 +70,9 @@ type State struct {
 }
 
 // ReadState reads a state file. A missing file gives the zero State.
-func ReadState(file string) (State, error) {
-	var s State
+func ReadState(file string) (State, error) { return readState[State](file) }
+
+func readState[S State | RenewalState](file string) (s S, _ error) {
 	data, err := os.ReadFile(file)
 	if errors.Is(err, fs.ErrNotExist) {
 		return s, nil
@@ -80,13 +81,16 @@ func ReadState(file string) (State, error) {
 		return s, err
 	}
 	if err := json.Unmarshal(data, &s); err != nil {
-		return State{}, fmt.Errorf("%s: %w", file, err)
+		var none S
+		return none, fmt.Errorf("%s: %w", file, err)
 	}
 	return s, nil
 }
 
 // Write replaces the state file atomically. Its readers expect a single line.
-func (s State) Write(file string) error {
+func (s State) Write(file string) error { return writeState(file, s) }
+
+func writeState[S State | RenewalState](file string, s S) error {
 	data, err := json.Marshal(s)
 	if err != nil {
 		return err

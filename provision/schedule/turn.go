@@ -22,13 +22,16 @@ import (
 const (
 	lastKey = "/ha-install/backup/last"
 	turnKey = "/ha-install/backup/turn"
-	// renewalKey is the turn to renew certificates.
+	// renewalKey is the turn to renew certificates, or to defragment.
 	renewalKey = "/ha-install/certificates/turn"
 )
 
 const (
 	// turnTTL is the lease's TTL in seconds.
-	turnTTL     = 15
+	turnTTL = 15
+	// blockedTTL is that of a turn whose member answers nothing meanwhile, so its lease cannot be renewed. It outlasts
+	// the timer's service.
+	blockedTTL  = 20 * 60
 	callTimeout = 5 * time.Second
 )
 
@@ -162,16 +165,22 @@ type Turn struct {
 // Take acquires the lease. It returns ErrTaken if another master holds it or has
 // recorded a backup since v. The returned context ends with the lease.
 func (r *Records) Take(ctx context.Context, v View) (*Turn, context.Context, error) {
-	return r.take(ctx, turnKey, v, clientv3.Compare(clientv3.ModRevision(lastKey), "=", v.rev))
+	return r.take(ctx, turnKey, turnTTL, v, clientv3.Compare(clientv3.ModRevision(lastKey), "=", v.rev))
 }
 
 // TakeRenewal is Take for the turn to renew certificates. Backups go on beside it.
 func (r *Records) TakeRenewal(ctx context.Context, v View) (*Turn, context.Context, error) {
-	return r.take(ctx, renewalKey, v)
+	return r.take(ctx, renewalKey, turnTTL, v)
 }
 
-func (r *Records) take(ctx context.Context, key string, v View, conditions ...clientv3.Cmp) (*Turn, context.Context, error) {
-	session, err := concurrency.NewSession(r.client, concurrency.WithTTL(turnTTL), concurrency.WithContext(ctx))
+// TakeDefragmentation is TakeRenewal for a master that will block its own member. It also returns ErrTaken during a
+// backup: a defragmentation stays blocked until the snapshots of its member have ended.
+func (r *Records) TakeDefragmentation(ctx context.Context, v View) (*Turn, context.Context, error) {
+	return r.take(ctx, renewalKey, blockedTTL, v, clientv3.Compare(clientv3.CreateRevision(turnKey), "=", 0))
+}
+
+func (r *Records) take(ctx context.Context, key string, ttl int, v View, conditions ...clientv3.Cmp) (*Turn, context.Context, error) {
+	session, err := concurrency.NewSession(r.client, concurrency.WithTTL(ttl), concurrency.WithContext(ctx))
 	if err != nil {
 		return nil, nil, fmt.Errorf("etcd: a lease for the turn: %w", err)
 	}

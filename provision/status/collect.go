@@ -35,6 +35,7 @@ func (st *Status) conclude(seen *facts.Cluster) {
 	st.State, st.Operations, st.Zones = v.State, v.Operations, v.Zones
 	st.Problems, st.Warnings, st.Thresholds = v.Problems, v.Warnings, v.Crossed
 	st.Backups = (*ScheduledBackups)(v.Backups)
+	st.MovedAside = movedAside(seen)
 	st.Causes = each(advise.Causes(seen, v), publishCause)
 	for _, h := range st.Hosts {
 		if h.Renewal != nil {

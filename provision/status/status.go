@@ -54,6 +54,8 @@ type Status struct {
 	Thresholds []quorum.Crossing `json:"thresholds"`
 	// Backups describes scheduled backups; nil if no master has the timer.
 	Backups *ScheduledBackups `json:"scheduledBackups,omitempty"`
+	// MovedAside lists the data that verbs have left on the nodes, and that the cluster does not use.
+	MovedAside []MovedAside `json:"movedAside,omitempty"`
 	// Changes lists what changed since the previous round, if any.
 	Changes []Change `json:"changes,omitempty"`
 	// LinkRoundTrip is the round trip from this machine to the hosts. It is set only if the link is slow.

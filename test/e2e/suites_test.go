@@ -172,6 +172,7 @@ func suites() map[string][]part {
 		"failures": {
 			fresh,
 			{"etcd NOSPACE", etcdNoSpace},
+			{"defragmenting by timer", defragmentingByTimer},
 			{"drill", drills},
 			{"zones", zones},
 			{"fast failover", fastFailover},

@@ -4,6 +4,8 @@ import (
 	"errors"
 	"testing"
 
+	clientv3 "go.etcd.io/etcd/client/v3"
+
 	"github.com/ha-install/ha-install/provision/schedule"
 )
 
@@ -35,11 +37,32 @@ func TestOneMasterAtATimeHasTheTurnToRenew(t *testing.T) {
 	if _, _, err := records[1].TakeRenewal(t.Context(), views[1]); !errors.Is(err, schedule.ErrTaken) {
 		t.Errorf("a second master: %v", err)
 	}
-	if _, _, err := records[1].Take(t.Context(), views[1]); err != nil {
-		t.Errorf("a backup meanwhile: %v", err)
+	backingUp, _, err := records[1].Take(t.Context(), views[1])
+	if err != nil {
+		t.Fatalf("a backup meanwhile: %v", err)
 	}
 	first.End(bg)
-	if _, _, err := records[1].TakeRenewal(t.Context(), views[1]); err != nil {
-		t.Errorf("after the first has ended: %v", err)
+	if _, _, err := records[0].TakeDefragmentation(t.Context(), views[0]); !errors.Is(err, schedule.ErrTaken) {
+		t.Errorf("a defragmentation during the backup: %v", err)
+	}
+	second, _, err := records[1].TakeRenewal(t.Context(), views[1])
+	if err != nil {
+		t.Fatalf("after the first has ended: %v", err)
+	}
+	backingUp.End(bg)
+	if _, _, err := records[0].TakeDefragmentation(t.Context(), views[0]); !errors.Is(err, schedule.ErrTaken) {
+		t.Errorf("a defragmentation during a renewal: %v", err)
+	}
+	second.End(bg)
+	if _, _, err := records[0].TakeDefragmentation(t.Context(), views[0]); err != nil {
+		t.Fatalf("a defragmentation after both: %v", err)
+	}
+	client := c.client(t)
+	held, err := client.Get(bg, "/ha-install/certificates/turn")
+	if err != nil || len(held.Kvs) != 1 {
+		t.Fatalf("the turn: %v, %v", held, err)
+	}
+	if lease, err := client.TimeToLive(bg, clientv3.LeaseID(held.Kvs[0].Lease)); err != nil || lease.TTL < 15*60 {
+		t.Errorf("the turn must outlast the timer's service without being renewed: %+v, %v", lease, err)
 	}
 }

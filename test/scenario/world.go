@@ -66,7 +66,7 @@ func NewWorld(t testing.TB, c *inventory.Cluster) *sim.World {
 	teachUpgrades(w)
 	teachRenewals(w)
 	teachReboots(w)
-	w.StepScript(controlplane.GracefulShutdownScript, func(*sim.Host, []string) []func() error { return nil }) // the kubelet restarts it
+	w.StepScript(controlplane.GracefulShutdownScript, (*sim.Host).RestartAPIServerGracefully)
 	teachRestores(w)
 	w.Script(drill.StartCommand("")[2], func(h *sim.Host, args []string) ([]byte, error) {
 		return nil, h.InjectFault(args[5:], drill.MaxFaultDuration)

@@ -76,6 +76,8 @@ type Host struct {
 	KubeletDies int
 	// BacksOff makes the kubelet miss that its API server is up, until the kubelet restarts.
 	BacksOff bool
+	// clientsSentAway means that its API server has shut down gracefully since its member was last defragmented.
+	clientsSentAway bool
 	// ReadOnly makes every write fail, as a broken disk does.
 	ReadOnly bool
 	Disk

@@ -2,6 +2,9 @@ package sim
 
 import (
 	"fmt"
+	"maps"
+	"regexp"
+	"slices"
 	"strings"
 )
 
@@ -35,5 +38,17 @@ func (h *Host) NodeProbe(args []string) ([]byte, error) {
 			fmt.Fprintf(&b, "disk=f 1024 40000000 %d 1000 900 %s\n", 30000000-h.Filled, d)
 		}
 	}
+	sizes := map[string]int{}
+	for name, f := range h.Files {
+		if moved := movedAside.FindString(name); moved != "" {
+			sizes[moved] += len(f.Content)
+		}
+	}
+	for _, moved := range slices.Sorted(maps.Keys(sizes)) {
+		fmt.Fprintf(&b, "aside=%d\t%s\n", sizes[moved]/1024+4, moved)
+	}
 	return []byte(b.String()), nil
 }
+
+var movedAside = regexp.MustCompile(`^(/var/lib/etcd/(restore-[^/]+|survivor)|/var/lib/ha-install/restore/[^/]+|` +
+	`/(var/lib/(etcd|kubelet/pki|ha-install/before)|etc/(kubernetes|cni/net.d|haproxy|keepalived)).*?\.ha-install-[^/]+)`)

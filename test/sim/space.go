@@ -167,6 +167,11 @@ func (s *etcdServer) judgeDefragmentation(m *member) {
 	if len(up) < voters {
 		w.accuse("%s was defragmented while a voter was away", m.name)
 	}
+	// A master's timer can neither drain it, nor move leadership without a failed write. It sends its clients away instead.
+	if s.h.clientsSentAway {
+		s.h.clientsSentAway = false
+		return
+	}
 	if voters > 1 && w.leader() == m {
 		w.accuse("%s was defragmented while it led", m.name)
 	}
@@ -254,4 +259,12 @@ func (s *etcdServer) noSpace() error {
 // needsSpace reports whether a NOSPACE alarm blocks an API request. Deletions still succeed.
 func needsSpace(r *http.Request) bool {
 	return r.Method != http.MethodGet && r.Method != http.MethodDelete && r.URL.Query().Get("dryRun") == ""
+}
+
+// RestartAPIServerGracefully fakes controlplane.GracefulShutdownScript. The kubelet starts a new API server at once.
+func (h *Host) RestartAPIServerGracefully([]string) []func() error {
+	return []func() error{func() error {
+		h.clientsSentAway = true
+		return nil
+	}}
 }

@@ -131,7 +131,7 @@ func (h Host) timers() (all []Set, err error) {
 		if spec.Backup.Schedule != "" {
 			add(h.Backups(make([]templates.CopyKeys, len(spec.Backup.Copies)), h.Release.SELinux))
 		}
-		if spec.Certificates.AutoRenew {
+		if templates.NeedsRenewalTimer(h.Cluster) {
 			add(h.Renewal(h.Release.SELinux))
 		}
 	}

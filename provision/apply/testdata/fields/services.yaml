@@ -1,4 +1,5 @@
 certificates: {autoRenew: true, window: "Sat,Sun 22:00-04:00"}
+etcd: {defragmentWindow: "Sun 03:00-05:00"}
 backup:
   schedule: "0 2 * * *"
   keep: 14

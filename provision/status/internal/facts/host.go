@@ -80,6 +80,9 @@ type HostDetails struct {
 	NodeFacts         NodeFacts
 	NodeIPIsSet       bool // its kubelet has a flag with its internal address
 	Logs              Logs // read only if the host has symptoms
+
+	MovedAside      []MovedAside
+	Defragmentation *Renewal // the other job of that timer; nil unless the inventory asks for it
 }
 
 // Clock compares a host's clock with the local one.
@@ -100,6 +103,12 @@ type Disk struct {
 	ReadOnly              bool
 }
 
+// MovedAside is a file or directory that a verb has left, and that the cluster does not use.
+type MovedAside struct {
+	Path  string
+	Bytes int64
+}
+
 // Expiry records when a certificate on a host expires.
 type Expiry struct {
 	File, Subject string
@@ -111,6 +120,10 @@ type Schedule struct {
 	Timer, Result string
 	schedule.State
 	Config templates.BackupConfig
+
+	// These are set only for the renewal timer.
+	RenewalConfig   templates.RenewalConfig
+	Defragmentation schedule.Defragmentation
 }
 
 // Renewal is the state of a master's timer that renews its certificates.

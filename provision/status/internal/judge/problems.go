@@ -138,6 +138,8 @@ func (c *evaluation) host(h facts.Host) {
 	c.certificates(h)
 	c.damagedCertificates(h)
 	c.disks(h)
+	c.spaceForRepairs(h)
+	c.defragmentation(h)
 	c.node(h)
 	for _, file := range h.StrayManifests {
 		c.problem("%s: %s defines a static pod a second time", h.Name, file)

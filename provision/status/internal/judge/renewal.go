@@ -2,7 +2,6 @@ package judge
 
 import (
 	"fmt"
-	"slices"
 	"strings"
 	"time"
 
@@ -41,11 +40,21 @@ func (c *evaluation) renewals() {
 
 // renewalTrouble says what is wrong with a master's renewal, or returns "".
 func renewalTrouble(h facts.Host, lifetime time.Duration, now time.Time) string {
+	if trouble := timerTrouble(h, h.Renewal, lifetime, now); trouble != "" {
+		return trouble
+	}
+	for _, e := range h.Certificates {
+		if facts.Renewable(e.File) && e.File != certs.KubeletClient && e.NotAfter.Sub(now) < templates.MarginsFor(lifetime).Overdue {
+			return fmt.Sprintf("%s is overdue, and expires at %s; the last run said %q", e.File, e.NotAfter.UTC().Format(time.DateTime), h.Renewal.Outcome)
+		}
+	}
+	return ""
+}
+
+// timerTrouble says what is wrong with one job of a master's renewal timer, or returns "".
+func timerTrouble(h facts.Host, r *facts.Renewal, lifetime time.Duration, now time.Time) string {
 	const journal = "journalctl -u " + templates.RenewalService + " there says why"
-	r, silent := h.Renewal, overdueTicks*templates.RenewalConfig{Lifetime: lifetime}.Tick()+overdueMargin
-	late := slices.IndexFunc(h.Certificates, func(e facts.Expiry) bool {
-		return facts.Renewable(e.File) && e.File != certs.KubeletClient && e.NotAfter.Sub(now) < templates.MarginsFor(lifetime).Overdue
-	})
+	silent := overdueTicks*templates.RenewalConfig{Lifetime: lifetime}.Tick() + overdueMargin
 	switch {
 	case r.Timer != "active":
 		return "its timer is " + r.Timer + ": run ha-install apply INVENTORY"
@@ -55,9 +64,6 @@ func renewalTrouble(h facts.Host, lifetime time.Duration, now time.Time) string 
 		return "its service ended with " + r.Result + ": " + journal
 	case !r.At.IsZero() && now.Sub(r.At) > silent && h.Uptime.Duration() > silent:
 		return "its timer has not run since " + r.At.UTC().Format(time.DateTime) + ": " + journal
-	case late >= 0:
-		e := h.Certificates[late]
-		return fmt.Sprintf("%s is overdue, and expires at %s; the last run said %q", e.File, e.NotAfter.UTC().Format(time.DateTime), r.Outcome)
 	}
 	return ""
 }

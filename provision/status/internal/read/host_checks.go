@@ -141,6 +141,7 @@ func (c *hostChecks) node(ctx context.Context, h host.Reader) error {
 		c.logs.request(c.ih)
 	}
 	c.st.Containerd, c.st.Disks = p.containerd, p.disks
+	c.st.MovedAside = p.movedAside
 	return err
 }
 

@@ -25,6 +25,7 @@ var NodeProbeScript string
 type nodeProbe struct {
 	containerd string // as in facts.Host
 	disks      []facts.Disk
+	movedAside []facts.MovedAside
 }
 
 func probeNode(ctx context.Context, h host.Reader) (nodeProbe, error) {
@@ -49,6 +50,10 @@ func parseNodeProbe(out string) (nodeProbe, error) {
 			active = value == "active" || value == "reloading"
 		case "readonly":
 			readOnly = append(readOnly, value)
+		case "aside":
+			if moved, ok := parseMovedAside(value); ok {
+				p.movedAside = append(p.movedAside, moved)
+			}
 		case "disk":
 			d, id, err := parseFileSystem(value)
 			if err != nil {

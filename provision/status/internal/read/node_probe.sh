@@ -1,5 +1,6 @@
 # shellcheck shell=sh
 # Prints the state of a node's container runtime, and of the file systems that hold its data.
+# Then it prints the size in KiB of each path that ha-install has moved aside.
 # Reads only. Arguments: etcd_manifest and etcd_dir.
 etcd_manifest=$1 etcd_dir=$2
 LC_ALL=C
@@ -28,4 +29,14 @@ directories | {
 		[ "$directory" = / ] || [ -w "$directory" ] || echo "readonly=$directory"
 	done
 	stat --file-system --format 'disk=%i %S %b %a %c %d %n' -- "$@"
-}
+} || exit
+
+# What ha-install has moved aside, and the working copies of interrupted repairs.
+set --
+for path in "$etcd_dir".ha-install-* "$etcd_dir"/member.ha-install-* "$etcd_dir"/restore-* "$etcd_dir"/survivor \
+	/var/lib/ha-install/restore/* /var/lib/ha-install/before.ha-install-* /var/lib/kubelet/pki/*.ha-install-* \
+	/etc/kubernetes.ha-install-* /etc/kubernetes/*.ha-install-* /etc/kubernetes/*/*.ha-install-* /etc/kubernetes/pki/etcd/*.ha-install-* \
+	/etc/cni/net.d/*.ha-install-* /etc/haproxy/*.ha-install-* /etc/keepalived/*.ha-install-*; do
+	[ ! -e "$path" ] || set -- "$@" "$path"
+done
+[ $# = 0 ] || du -s -k -x -- "$@" 2>/dev/null | sed 's/^/aside=/'

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"strings"
 
@@ -12,36 +13,65 @@ import (
 	"github.com/ha-install/ha-install/provision/host"
 	"github.com/ha-install/ha-install/provision/internal/hostio"
 	"github.com/ha-install/ha-install/provision/pki"
+	"github.com/ha-install/ha-install/provision/schedule"
 	"github.com/ha-install/ha-install/provision/status/internal/facts"
 	"github.com/ha-install/ha-install/templates"
 )
 
-const timerMissing = "missing"
+const (
+	timerMissing  = "missing"
+	timerOutdated = "not set up for that"
+)
 
-// renewal reads what shows whether a node's certificates will be renewed in time.
+// renewal reads what shows whether a node's certificates will be renewed in time, and its etcd member defragmented.
 func (c *hostChecks) renewal(ctx context.Context, h host.Reader) {
-	if !c.session.Cluster.Spec.Certificates.AutoRenew || c.ih.Role == inventory.RoleLoadBalancer {
-		return
+	spec := c.session.Cluster.Spec
+	if spec.Certificates.AutoRenew && c.ih.Role != inventory.RoleLoadBalancer {
+		c.check("its kubelet's serving certificate", func() error {
+			content, err := hostio.ReadOptional(ctx, h, certs.KubeletServer) // the kubelet may be configured with another
+			if rows, _ := pki.Expiry(map[string][]byte{certs.KubeletServer: content}); len(rows) > 0 {
+				c.st.KubeletServing = &facts.Expiry{File: rows[0].File, Subject: rows[0].Subject, NotAfter: rows[0].NotAfter}
+			}
+			return err
+		})
 	}
-	c.check("its kubelet's serving certificate", func() error {
-		content, err := hostio.ReadOptional(ctx, h, certs.KubeletServer) // the kubelet may be configured with another
-		if rows, _ := pki.Expiry(map[string][]byte{certs.KubeletServer: content}); len(rows) > 0 {
-			c.st.KubeletServing = &facts.Expiry{File: rows[0].File, Subject: rows[0].Subject, NotAfter: rows[0].NotAfter}
-		}
-		return err
-	})
-	if c.ih.Role != inventory.RoleControlPlane {
+	if !templates.NeedsRenewalTimer(c.session.Cluster) || c.ih.Role != inventory.RoleControlPlane {
 		return
 	}
 	c.check("its renewal timer", func() error {
 		s, err := readTimerStatus(ctx, h, templates.RenewalConfigPath, templates.RenewalStatePath, templates.RenewalTimer, templates.RenewalService)
-		if s != nil {
-			c.st.Renewal = &facts.Renewal{Timer: s.Timer, At: s.At, Outcome: s.Outcome, Result: s.Result, Err: s.Err}
-		} else if err == nil {
-			c.st.Renewal = &facts.Renewal{Timer: timerMissing}
+		if err != nil {
+			return err
 		}
-		return err
+		if s == nil {
+			s = &facts.Schedule{Timer: timerMissing}
+		}
+		c.st.Renewal, c.st.Defragmentation = timerJobs(spec, s)
+		return nil
 	})
+}
+
+// timerJobs returns the state of each job that the inventory gives the renewal timer, and nil for the other.
+func timerJobs(spec inventory.Spec, s *facts.Schedule) (renewal, defragmentation *facts.Renewal) {
+	if spec.Certificates.AutoRenew {
+		renewal = &facts.Renewal{Timer: s.Timer, At: s.At, Outcome: s.Outcome, Result: s.Result, Err: s.Err}
+		if s.RenewalConfig.NoRenewal {
+			renewal.Timer = timerOutdated
+		}
+		if s.Defragmentation.Err != "" { // which has failed the service, and gets its own warning
+			renewal.Result = ""
+		}
+	}
+	if spec.Etcd.DefragmentWindow != "" {
+		defragmentation = &facts.Renewal{Timer: s.Timer, At: s.At, Outcome: s.Defragmentation.Outcome, Result: s.Result, Err: s.Defragmentation.Err}
+		if s.Timer != timerMissing && s.RenewalConfig.DefragmentWindow == "" {
+			defragmentation.Timer = timerOutdated
+		}
+		if s.Err != "" { // likewise
+			defragmentation.Result = ""
+		}
+	}
+	return renewal, defragmentation
 }
 
 // ScheduleStatusScript prints a master's backup schedule status, or nothing if it has no
@@ -70,9 +100,11 @@ func readTimerStatus(ctx context.Context, h host.Reader, config, state, timer, s
 		key, value, _ := strings.Cut(strings.TrimSpace(line), "=")
 		switch key {
 		case "config":
-			err = json.Unmarshal([]byte(value), &s.Config)
+			err = errors.Join(json.Unmarshal([]byte(value), &s.Config), json.Unmarshal([]byte(value), &s.RenewalConfig))
 		case "state":
-			err = json.Unmarshal([]byte(value), &s.State)
+			var both schedule.RenewalState
+			err = json.Unmarshal([]byte(value), &both)
+			s.State, s.Defragmentation = both.State, both.Defragmentation
 		case "timer":
 			s.Timer = value
 		case "result":
