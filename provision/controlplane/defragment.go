@@ -6,6 +6,7 @@ import (
 	"fmt"
 
 	"github.com/ha-install/ha-install/inventory"
+	"github.com/ha-install/ha-install/provision/etcd"
 	"github.com/ha-install/ha-install/provision/failure"
 	"github.com/ha-install/ha-install/provision/gate"
 	"github.com/ha-install/ha-install/provision/internal/diskspace"
@@ -25,8 +26,10 @@ func DefragmentMember(ctx context.Context, s *session.Session, ih inventory.Host
 	if err != nil {
 		return err
 	}
-	if err := RequireSpaceToDefragment(ctx, s, ih, member); err != nil {
-		return asFailure(err)
+	if member.DBSize > etcd.SmallDatabase { // a repair must not stop for lack of the slack alone
+		if err := RequireSpaceToDefragment(ctx, s, ih, member); err != nil {
+			return asFailure(err)
+		}
 	}
 	return phase.Follow(ctx, timing.RestartTimeout, phase.Check{Name: "the defragmentation of " + ih.Name, Run: func(ctx context.Context) error {
 		return phase.Final(s.Etcd.Defragment(ctx, ih.Name))
