@@ -96,7 +96,14 @@ func (d *Draft) KeepSnapshot(ctx context.Context, f *File, agreed *quorum.Hash) 
 		return Snapshot{}, localError(d.store.dir, err)
 	}
 	defer written.Close()
-	info, err := etcd.VerifySnapshot(interruptible{ctx, written})
+	var info etcd.SnapshotInfo
+	stat, err := written.Stat()
+	if err == nil {
+		err = verifying(ctx, stat.Size(), func(ctx context.Context) (err error) {
+			info, err = etcd.VerifySnapshot(interruptible{ctx, written})
+			return err
+		})
+	}
 	if errors.As(err, new(*fs.PathError)) {
 		err = localError(d.store.dir, err)
 	}

@@ -111,7 +111,7 @@ func verifyAs(ctx context.Context, dir, name string, want Expected) (Report, err
 	if m.Kind == Kind {
 		r.Manifest = &m
 	}
-	if err := r.check(ctx, dir, m, want); err != nil {
+	if err := verifying(ctx, m.Snapshot.Bytes, func(ctx context.Context) error { return r.check(ctx, dir, m, want) }); err != nil {
 		return r, err
 	}
 	r.Whole = len(r.Damage) == 0
@@ -286,5 +286,7 @@ func (i interruptible) Read(p []byte) (int, error) {
 	if err := i.ctx.Err(); err != nil {
 		return 0, err
 	}
-	return i.r.Read(p)
+	n, err := i.r.Read(p)
+	noteRead(i.ctx, n)
+	return n, err
 }

@@ -24,10 +24,11 @@ type candidate struct {
 
 // backups is what a recovery knows of the backups on this machine and on the masters.
 type backups struct {
-	want       backup.Expected
-	candidates []candidate      // the best first
-	verified   *etcddata.Source // of the first, or nil
-	unreadable []string         // warnings of those that a master could not verify
+	want        backup.Expected
+	candidates  []candidate      // the best first
+	verified    *etcddata.Source // of the first, or nil
+	unreadable  []string         // warnings of those that a master could not verify
+	withoutPerl []string         // the masters that can verify none
 }
 
 // findBackups orders the backups by revision. Each restore raises revisions above all earlier ones. A newer
@@ -41,6 +42,11 @@ func (rc *recovery) findBackups(ctx context.Context) error {
 	found := backups{want: rc.Expected}
 	if err != nil {
 		found.unreadable = append(found.unreadable, "not all masters have listed their backups: "+err.Error())
+	}
+	for _, m := range masters {
+		if !slices.Contains(m.Tools, "perl") {
+			found.withoutPerl = append(found.withoutPerl, m.Host.Name())
+		}
 	}
 	for _, b := range masters.Backups() {
 		found.candidates = append(found.candidates, candidate{b.URL(), b.Manifest, &b})

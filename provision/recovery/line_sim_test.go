@@ -107,7 +107,8 @@ func (h *heavy) restore(from string) session.Workflow {
 func (h *heavy) change(do func() error) session.Workflow {
 	return session.Workflow{Verb: "upgrade", Open: func(_ context.Context, s *session.Session) (session.Job, error) {
 		return session.Job{Stages: func() []phase.Stage {
-			return []phase.Stage{phase.Chain(keep.Backup(s, h.backups, "a change", nil), phase.Phase{Name: "change", Do: func(context.Context) error { return do() }})}
+			change := phase.Phase{Name: "change", Do: func(context.Context) error { return do() }}
+			return []phase.Stage{phase.Chain(keep.Backup(s, h.backups, "a change", nil), change)}
 		}}, nil
 	}}
 }
@@ -205,6 +206,20 @@ func TestLineOfASurvivor(t *testing.T) {
 			}
 		})
 	}
+}
+
+func TestLineOfASurvivorWithoutPerl(t *testing.T) {
+	t.Parallel()
+	onHeavyCluster(t, func(t *testing.T, h *heavy) {
+		o := h.loseAllButCP1()
+		h.w.Host("cp-1").Minimal = true
+		got := h.run(recovery.Workflow(o), nil)
+		h.want("there and back", got.until["start-controllers"], 2*0.5)
+		h.wantBackups(1)
+		if !strings.Contains(got.said, "link     cp-1 has no perl, so its snapshot crosses it twice") {
+			t.Error(got.said)
+		}
+	})
 }
 
 func TestLineOfARecoveryFromABackupOnAMaster(t *testing.T) {

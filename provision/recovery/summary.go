@@ -82,7 +82,10 @@ func (rc *recovery) cost() string {
 	} else if len(slices.DeleteFunc(rc.Cluster.ControlPlanes(), func(ih inventory.Host) bool { return !rc.participates(ih) })) > 1 {
 		transfer = ", once the masters have passed the snapshot on"
 	}
+	unable := slices.DeleteFunc(rc.facts.survivors(), func(name string) bool { return !slices.Contains(rc.backups.withoutPerl, name) })
 	switch {
+	case rc.way == WaySurvivor && len(unable) > 0:
+		link, transfer = unable[0]+" has no perl, so its snapshot crosses it twice before the API is back, compressed", ", besides those transfers"
 	case rc.Backup.LeaveOnMasters:
 	case current > 0:
 		link += "; afterwards this machine fetches up to " + units.Bytes(current) + ", compressed"

@@ -237,7 +237,8 @@ func (b *job) secure(ctx context.Context, held *onmasters.Verified) (Kept, error
 		}
 	}
 	kept, result := Kept{Path: held.URL(), OnMaster: held}, Result{Path: held.URL(), Manifest: held.Manifest}
-	text := fmt.Sprintf("backup    %s, on %s\nsnapshot  %s, revision %d, verified there", held.URL(), onmasters.HostsOf(copies), units.Bytes(size), held.Manifest.Snapshot.Revision)
+	text := fmt.Sprintf("backup    %s, on %s\nsnapshot  %s, revision %d, verified there",
+		held.URL(), onmasters.HostsOf(copies), units.Bytes(size), held.Manifest.Snapshot.Revision)
 	if b.options.LeaveOnMasters {
 		phase.TellData(ctx, text, phase.Data{"backup": result})
 		return kept, nil

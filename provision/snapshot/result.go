@@ -28,7 +28,8 @@ func (b Result) String() string {
 	if h := m.Snapshot.Hash; h != nil {
 		text += fmt.Sprintf("\nproved    read back and opened; its data at revision %d matches what the members serve (hash %08x)", h.Revision, h.Sum)
 	} else {
-		text += "\nproved    read back and opened; not compared with what the members serve: they did not answer, had compacted that revision, or hold too much to hash"
+		text += "\nproved    read back and opened; not compared with what the members serve: " +
+			"they did not answer, had compacted that revision, or hold too much to hash"
 	}
 	if m.Keys == nil {
 		return text + "\nkeys      none"

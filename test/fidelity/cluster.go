@@ -29,7 +29,8 @@ import (
 func Master() []Claim {
 	// fences is last: it stops the API server, and a controller manager or scheduler that cannot
 	// renew its lease meanwhile exits.
-	return slices.Concat(links(), nodes(), members(), care(), objects(), moving(), adoption(), []Claim{staticPods(), snapshotFiles(), loads(), preloads(), tokenHeaders()}, fences())
+	return slices.Concat(links(), nodes(), members(), care(), objects(), moving(), adoption(),
+		[]Claim{staticPods(), snapshotFiles(), loads(), preloads(), tokenHeaders()}, fences())
 }
 
 func nodes() []Claim {

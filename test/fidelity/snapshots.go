@@ -18,7 +18,8 @@ func snapshotFiles() Claim {
 	return Claim{
 		"a master saves and reads a snapshot, lists it, and continues a file that it receives",
 		[]string{"sh ... snapshot-survey", "sh ... snapshot-inspect", "sh ... snapshot-progress"}, saveAndReceive,
-		"saved true, whole true, draft true, committed done, sent done, idle 0, part 0 then 2, wrong sum exit 43, accepted done text, linked done text, removed false",
+		"saved true, whole true, draft true, committed done, sent done, idle 0, part 0 then 2, " +
+			"wrong sum exit 43, accepted done text, linked done text, removed false",
 	}
 }
 

@@ -80,7 +80,8 @@ func (h *Host) database() []byte {
 	for _, m := range e.members {
 		ids = append(ids, m.id)
 	}
-	return snapdb.Sent(snapdb.Labelled(h.w.t, h.labelSnapshot(), max(e.revision, 1), append(h.stored(), h.ballast()...), e.space.full, ids...)) // an empty database is not a valid snapshot
+	objects := append(h.stored(), h.ballast()...)
+	return snapdb.Sent(snapdb.Labelled(h.w.t, h.labelSnapshot(), max(e.revision, 1), objects, e.space.full, ids...)) // an empty database is not a valid snapshot
 }
 
 // stored returns the objects that a restore reads, as this host's API server stores them, if

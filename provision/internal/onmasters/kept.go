@@ -92,7 +92,8 @@ func (all Masters) Copy(ctx context.Context, v Verified, mark Mark, reserve int6
 		return Backup{}, err
 	}
 	var network ferry.Network
-	if err := network.Pass(ctx, from.Master, v.Snapshot(), to.Master, ferry.File{Path: path.Join(draft, backup.SnapshotFile), Sum: v.Sum, Size: size}); err != nil {
+	file := ferry.File{Path: path.Join(draft, backup.SnapshotFile), Sum: v.Sum, Size: size}
+	if err := network.Pass(ctx, from.Master, v.Snapshot(), to.Master, file); err != nil {
 		return Backup{}, err
 	}
 	second := v.Backup
