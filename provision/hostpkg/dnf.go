@@ -2,6 +2,7 @@ package hostpkg
 
 import (
 	"context"
+	_ "embed"
 	"errors"
 	"fmt"
 	"maps"
@@ -70,9 +71,11 @@ printf '%s\n' "$said" >&2
 exit 1
 `
 
+//go:embed dnf_install.sh
+var dnfInstallScript string
+
 func (dnf) InstallFromRepositories(ctx context.Context, h host.Host, names []string) error {
-	// One dead repository would fail dnf, but the others may have all that we need.
-	err := run(ctx, h, append([]string{"sh", "-c", DnfScript, "dnf", "--setopt=*.skip_if_unavailable=1"}, names...)...)
+	err := run(ctx, h, append([]string{"sh", "-c", dnfInstallScript, "dnf"}, names...)...)
 	if _, refused := errors.AsType[*host.RunError](err); refused {
 		return fmt.Errorf("%w\nwhy: %s has package repositories, so dnf installs from them; fix dnf there, or set spec.software.bundle\nrun: sudo dnf install %s",
 			err, h.Name(), strings.Join(names, " "))
@@ -84,20 +87,40 @@ func (dnf) InstallFromRepositories(ctx context.Context, h host.Host, names []str
 // The command dnf would install every file that it is given; only its library can choose.
 const SolveScript = `exec /usr/bin/python3 - "$@" <<'END'
 import sys, dnf
+
 base = dnf.Base()
 base.conf.read()
 base.conf.install_weak_deps = False
 base.fill_sack(load_available_repos=False)
-for package in base.add_remote_rpms(sys.argv[2:])[:int(sys.argv[1])]:
+offered = base.add_remote_rpms(sys.argv[2:])
+installed = {package.name: package for package in base.sack.query().installed()}
+
+
+def resolve():
+    try:
+        base.resolve()
+    except dnf.exceptions.Error as problem:
+        sys.exit(str(problem))
+    return {package.name: package for package in base.transaction.install_set}
+
+
+for package in offered[:int(sys.argv[1])]:
     base.package_install(package)
-try:
-    base.resolve()
-except dnf.exceptions.Error as problem:
-    sys.exit(str(problem))
+chosen = resolve()
+
+# An sshd that was built for OpenSSL 3.0 refuses every login with a later minor release.
+if "openssl-libs" in chosen and "openssl-libs" in installed and "openssh-server" in installed:
+    newer = [package for package in offered if package.name == "openssh-server" and package.evr_gt(installed["openssh-server"])]
+    if newer:
+        base.package_install(newer[0])
+        chosen = resolve()
+    elif installed["openssl-libs"].version.startswith("3.0.") and not chosen["openssl-libs"].version.startswith("3.0."):
+        sys.exit("%s would stop the host's sshd, and the bundle has no newer openssh-server" % chosen["openssl-libs"])
+
 for change in base.transaction:
     if change.action == dnf.transaction.PKG_DOWNGRADE:
         sys.exit("the host has a newer %s than %s" % (change.pkg.name, change.pkg))
-for package in base.transaction.install_set:
+for package in chosen.values():
     print(package.localPkg())
 END
 `

@@ -62,6 +62,22 @@ func (r rpmRoot) expect(err error, refusal, state string) {
 	}
 }
 
+const (
+	oldSSH   = "openssl-libs 3.0.7 + openssh-server 1; Requires: openssl-libs"
+	newSSH   = "openssl-libs 3.2.2 + openssh-server 2; Requires: openssl-libs"
+	needsSSL = "app 1; Requires: openssl-libs >= 3.2"
+)
+
+func TestDnfLiftsSSHTogetherWithOpenSSL(t *testing.T) {
+	t.Parallel()
+	r := newRPMRoot(t, oldSSH)
+	r.files("plain 1 + " + needsSSL + " + " + newSSH)
+	rpmrepo.Index(t, r.path("repo"))
+	r.addRepository("local", "file://"+r.path("repo"))
+	r.expect(dnf{}.InstallFromRepositories(t.Context(), r, []string{"plain"}), "", "openssh-server=1 openssl-libs=3.0.7 plain=1")
+	r.expect(dnf{}.InstallFromRepositories(t.Context(), r, []string{"app"}), "", "app=1 openssh-server=2 openssl-libs=3.2.2 plain=1")
+}
+
 func TestDnfInstallsFiles(t *testing.T) {
 	const app, tool = "app 1; Requires: lib >= 2", "lib 1 + tool 1; Requires: lib = 1"
 	for _, row := range []struct{ name, has, wanted, spare, state, refusal string }{
@@ -69,6 +85,9 @@ func TestDnfInstallsFiles(t *testing.T) {
 		{"only an old library is updated", "lib 1 + other 1", app, "other 2 + lib 2 + unused 1", "app=1 lib=2 other=1", ""},
 		{"nothing is downgraded", "lib 3", "app 1; Requires: lib = 2", "lib 2", "lib=3", "does not fit"},
 		{"an update would break a package", tool, app, "lib 2", "lib=1 tool=1", "tool-1-1"},
+		{"sshd follows OpenSSL", oldSSH, needsSSL, newSSH, "app=1 openssh-server=2 openssl-libs=3.2.2", ""},
+		{"a bundle without sshd would lock us out", oldSSH, needsSSL, "openssl-libs 3.2.2", "openssh-server=1 openssl-libs=3.0.7", "would stop the host's sshd"},
+		{"sshd stays while OpenSSL does", oldSSH, "app 1", newSSH, "app=1 openssh-server=1 openssl-libs=3.0.7", ""},
 	} {
 		t.Run(row.name, func(t *testing.T) {
 			t.Parallel()

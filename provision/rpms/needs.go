@@ -25,6 +25,7 @@ func (x *Index) Needs(names []string) ([]distribution.Package, error) {
 	}
 	for before := 0; before != len(c.chosen); { // a new package can make a condition true
 		before = len(c.chosen)
+		c.addCompanions()
 		for _, name := range slices.Sorted(maps.Keys(c.chosen)) {
 			for _, r := range c.chosen[name].Requires {
 				if !c.satisfy(parseRequirement(r.Name)) {
@@ -49,6 +50,16 @@ func (x *Index) Needs(names []string) ([]distribution.Package, error) {
 type closure struct {
 	*Index
 	chosen map[string]*entry
+}
+
+// addCompanions adds OpenSSH to OpenSSL. Older builds of it refuse to start with another minor release of the
+// library, although their requirements allow that. The clients require the server's exact version of openssh.
+func (c closure) addCompanions() {
+	for _, name := range []string{"openssh-server", "openssh-clients"} {
+		if e := c.packages[name]; e != nil && c.chosen["openssl-libs"] != nil {
+			c.chosen[name] = e
+		}
+	}
 }
 
 // satisfy chooses packages for a requirement, and reports whether that was possible.

@@ -55,7 +55,7 @@ func TestARealRepository(t *testing.T) {
 	dir, rocky := t.TempDir(), must(distribution.Parse("rocky9"))
 	m := must(mirror.Open(dir))
 	for i, packages := range []string{
-		"lib 1.9 + lib 1.10; Provides: libx.so.1()(64bit) + policy 1 + extra 1 + unused 1",
+		"openssl-libs 3 + openssh 9 + openssh-server 9; Requires: openssh + lib 1.9 + lib 1.10; Provides: libx.so.1()(64bit) + policy 1 + extra 1 + unused 1",
 		"app 1; Requires: libx.so.1()(64bit); Requires: (policy >= 1 if lib); Requires: (unused if absent); Requires: (gone or extra) + broken 1; Requires: gone",
 	} {
 		built := t.TempDir()
@@ -74,6 +74,9 @@ func TestARealRepository(t *testing.T) {
 	}
 	if want := []string{"app 1-1", "extra 1-1", "lib 1.10-1", "policy 1-1"}; !slices.Equal(got, want) {
 		t.Errorf("app needs %q, want %q", got, want)
+	}
+	if all := must(index.Needs([]string{"openssl-libs"})); len(all) != 3 || all[0].Name != "openssh" || all[1].Name != "openssh-server" {
+		t.Errorf("OpenSSL comes with %+v", all)
 	}
 	if _, err := index.Needs([]string{"broken"}); !strings.Contains(fmt.Sprint(err), "broken requires gone") {
 		t.Error(err)
