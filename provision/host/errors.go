@@ -86,6 +86,12 @@ func (e *HostKeyError) Replacement() string {
 	return e.Line
 }
 
+// ChangedRemedy says why a key may have changed, and how to go on.
+func (e *HostKeyError) ChangedRemedy() string {
+	return "a reinstall makes new keys, and so does cloud-init when Proxmox gives the machine another address, unless it has ssh_deletekeys: false. " +
+		"Compare the fingerprint on the host's console. The same command then works once you replace the known key with: " + e.Replacement()
+}
+
 func (e *HostKeyError) Error() string {
 	var b strings.Builder
 	fmt.Fprintf(&b, "%s: host key of %s ", e.Host, e.Address)
@@ -101,7 +107,7 @@ func (e *HostKeyError) Error() string {
 			}
 			fmt.Fprintf(&b, " %s %s (%s)", k.Type, k.Fingerprint, k.Where)
 		}
-		b.WriteString("; if the host was reinstalled, compare the fingerprint on its console and replace the known key with: " + e.Replacement())
+		b.WriteString("; " + e.ChangedRemedy())
 	default:
 		fmt.Fprintf(&b, "is not known: %s %s; ", e.Type, e.Fingerprint)
 		if e.Elsewhere != "" {

@@ -54,7 +54,7 @@ func decideHostKey(f *Finding, key *host.HostKeyError) {
 		f.Wanted, f.Fix = "a key that is not revoked", "give the host a new key; this one is revoked: "+strings.Join(known, ", ")
 	case key.Changed():
 		f.Wanted = strings.Join(known, ", ")
-		f.Fix = "if the host was reinstalled, verify the fingerprint on its console and replace the known key with: " + key.Replacement()
+		f.Fix = key.ChangedRemedy()
 	default:
 		f.Wanted = "a known host key"
 		f.Fix = "compare it with ssh-keygen -lf on the host's console, then add to known_hosts: " + key.Line

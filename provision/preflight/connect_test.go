@@ -26,7 +26,7 @@ func TestDecideConnection(t *testing.T) {
 			CheckHostKey, "SHA256:new", "10.0.0.21 ssh-ed25519 AAAA"},
 		{"a changed host key shows both", fmt.Errorf("connect: %w",
 			&host.HostKeyError{Host: "cp-1", Address: "10.0.0.21:22", Type: "ssh-ed25519", Fingerprint: "SHA256:new", Known: known}),
-			CheckHostKey, "SHA256:new", "verify the fingerprint"},
+			CheckHostKey, "SHA256:new", "ssh_deletekeys: false. Compare the fingerprint"},
 		{"no key was accepted", &host.AuthError{Host: "cp-1", User: "admin", Address: "10.0.0.21:22", Tried: []string{"id_ed25519"}},
 			CheckLogin, "log in to 10.0.0.21:22 as admin", "~admin/.ssh/authorized_keys"},
 		{"sudo asks for a password", &host.SudoError{Host: "cp-1", User: "admin", Reason: host.SudoPassword},
