@@ -93,9 +93,10 @@ func newStatus() *cobra.Command {
 	return c
 }
 
-// collectStatus adds what only this machine knows: its backups, and the inventory's path.
+// collectStatus adds what only this machine knows: its backups, its kubeconfig, and the inventory's path.
 func collectStatus(ctx context.Context, s *session.Session, inventory string) status.Status {
-	return warnWithoutBackup(status.Collect(ctx, s), s.Cluster, s.BaseDir).WithInventory(inventory)
+	st := warnWithoutBackup(status.Collect(ctx, s), s.Cluster, s.BaseDir)
+	return warnOfExpiringLogins(st, s.Cluster).WithInventory(inventory)
 }
 
 // watchStatus shows the status repeatedly until ctx ends, and returns the last
