@@ -31,7 +31,13 @@ func cluster(nodes int, dialer refusing) (*Servers, []Host) {
 }
 
 func TestManyNodesAskInARing(t *testing.T) {
-	s, hosts := cluster(200, "refused")
+	for nodes, peers := range map[int]int{10: 8, 50: 8, 100: 4, 200: 2, 500: 2} {
+		wantRing(t, nodes, peers)
+	}
+}
+
+func wantRing(t *testing.T, nodes, peers int) {
+	s, hosts := cluster(nodes, "refused")
 	r := s.Survey(t.Context(), hosts, "a.")
 	asked := map[string]int{}
 	for _, n := range r.Nodes {
@@ -40,7 +46,7 @@ func TestManyNodesAskInARing(t *testing.T) {
 		}
 	}
 	for _, h := range hosts {
-		if asked[h.Name] != maxPeers {
+		if asked[h.Name] != peers {
 			t.Fatalf("%d nodes asked %s", asked[h.Name], h.Name)
 		}
 	}

@@ -22,6 +22,7 @@ type Servers struct {
 	pods      map[string]pod // the best one of each node
 	dualStack bool           // peers are asked in both families
 	policy    string         // a NetworkPolicy that limits who may ask the pods
+	objects   map[string]*corev1.Pod
 }
 
 type pod struct {
@@ -51,12 +52,16 @@ func Find(ctx context.Context, c *kube.Client) (*Servers, error) {
 	if err != nil {
 		return nil, fmt.Errorf("reading the network policies: %w", err)
 	}
+	s.objects = pods
 	for node, p := range pods {
 		s.pods[node] = pod{name: p.Name, ip: p.Status.PodIP, ipv6: kube.PodIPv6(p), trouble: kube.PodTrouble(p)}
 		s.policy = cmp.Or(s.policy, isolatedBy(policies.Items, p))
 	}
 	return s, nil
 }
+
+// Pods returns the DNS pod of each node.
+func (s *Servers) Pods() map[string]*corev1.Pod { return s.objects }
 
 // InBothFamilies returns servers whose surveys test the pod network over IPv6 too.
 func (s *Servers) InBothFamilies() *Servers {

@@ -14,8 +14,11 @@ import (
 	"github.com/ha-install/ha-install/provision/units"
 )
 
-// maxPeers is how many other nodes each node asks. Larger clusters form a ring.
-const maxPeers = 8
+// Each node asks up to maxPeers others, so larger clusters form a ring. Beyond ringLookups in all,
+// each asks fewer: a node's broken path to the pods fails every lookup from it, and at it.
+const minPeers, maxPeers, ringLookups = 2, 8, 400
+
+func peersOfEach(nodes int) int { return min(maxPeers, max(minPeers, ringLookups/nodes)) }
 
 // Host is a node to ask from.
 type Host struct {
@@ -33,9 +36,10 @@ func (s *Servers) Survey(ctx context.Context, hosts []Host, name string) *Report
 		n := &r.Nodes[i]
 		n.Name, n.Pod, n.PodErr = h.Name, s.pods[h.Name].name, s.pods[h.Name].trouble
 		all.Go(func() { s.resolve(ctx, h, name, n) })
-		n.Peers = s.peers(hosts, i)
-		if len(n.Peers) > maxPeers {
-			n.Peers, r.Limit = n.Peers[:maxPeers], fmt.Sprintf("each node asked the next %d, in a ring", maxPeers)
+		most := peersOfEach(len(hosts))
+		n.Peers = s.peers(hosts, i, most+1)
+		if len(n.Peers) > most {
+			n.Peers, r.Limit = n.Peers[:most], fmt.Sprintf("each node asked the next %d, in a ring", most)
 		}
 		for j := range n.Peers {
 			all.Go(func() { s.reach(ctx, h, name, &n.Peers[j]) })
@@ -54,14 +58,14 @@ func (s *Servers) Survey(ctx context.Context, hosts []Host, name string) *Report
 	return r
 }
 
-// peers are the other hosts with a ready pod, starting after hosts[i].
-func (s *Servers) peers(hosts []Host, i int) []Peer {
+// peers are up to most other hosts with a ready pod, starting after hosts[i].
+func (s *Servers) peers(hosts []Host, i, most int) []Peer {
 	if s.policy != "" { // it may admit pods and deny hosts
 		return nil
 	}
 	var peers []Peer
-	for _, h := range slices.Concat(hosts[i+1:], hosts[:i]) {
-		if s.readyOn(h.Name) {
+	for step := 1; step < len(hosts) && len(peers) < most; step++ {
+		if h := hosts[(i+step)%len(hosts)]; s.readyOn(h.Name) {
 			peers = append(peers, Peer{Name: h.Name})
 		}
 	}
