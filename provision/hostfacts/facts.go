@@ -12,10 +12,18 @@ import (
 	"github.com/ha-install/ha-install/provision/host"
 )
 
+var (
+	//go:embed next_boot.sh
+	nextBootFunctions string
+	//go:embed facts.sh
+	factsBody string
+)
+
 // Script prints the facts.
-//
-//go:embed facts.sh
-var Script string
+var Script = nextBootFunctions + factsBody
+
+// NextBootScript prints those facts that say what the next boot will do.
+var NextBootScript = nextBootFunctions + `next_boot "$@"`
 
 // Question holds what the script cannot know.
 type Question struct {
@@ -37,6 +45,20 @@ func Read(ctx context.Context, h host.Reader, q Question) (Facts, error) {
 		return Facts{}, err
 	}
 	return Parse(out, sent, time.Now())
+}
+
+// ReadNextBoot returns only SwapAtBoot, DisabledModules, what concerns the name in /etc/hosts, and with ipv6 the lines of sysctl.d.
+func ReadNextBoot(ctx context.Context, h host.Reader, name string, ipv6 bool) (Facts, error) {
+	family := "ipv4"
+	if ipv6 {
+		family = "ipv6"
+	}
+	out, err := h.Query(ctx, "sh", "-c", NextBootScript, "ha-install-next-boot", name, family)
+	if err != nil {
+		return Facts{}, err
+	}
+	p, err := parseLines(out)
+	return p.f, err
 }
 
 // Facts describes one host, as facts.sh reports it.

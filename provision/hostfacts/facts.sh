@@ -3,17 +3,13 @@
 # Asks nothing beyond a POSIX sh and coreutils; what else is there is used.
 # $1 etcd's data directory, $2 a DNS name to resolve ("" for none),
 # $3 the kubelet's resolvConf ("" for kubeadm's choice), $4... TCP ports.
-LC_ALL=C
-export LC_ALL
-emit() { printf '%s=%s\n' "$1" "$2"; }
-lines() { while IFS= read -r line || [ -n "$line" ]; do emit "$1" "$line"; done; }
+# It follows the functions of next_boot.sh.
 first() {
 	[ -r "$2" ] || return
 	line=
 	IFS= read -r line 2>/dev/null <"$2"
 	emit "$1" "$line"
 }
-newline=${IFS#??}
 # said_by is lines for a command's output. It costs one process less than a pipe, and no slow reads.
 said_by() {
 	set -f
@@ -25,7 +21,6 @@ said_by() {
 	set +f
 	for line; do emit "$key" "$line"; done
 }
-have() { command -v "$1" >/dev/null 2>&1; }
 # nearest sets $at to $1, or to the nearest directory above it that exists.
 nearest() {
 	at=$1
@@ -60,8 +55,11 @@ first machine_id /etc/machine-id
 first product_uuid /sys/class/dmi/id/product_uuid
 [ -r /proc/swaps ] && lines swap </proc/swaps
 first selinux /sys/fs/selinux/enforce
-emit cgroup_fs "$(stat -f -c %T /sys/fs/cgroup 2>/dev/null)"
-first cgroup_controllers /sys/fs/cgroup/cgroup.controllers
+if first cgroup_controllers /sys/fs/cgroup/cgroup.controllers; then
+	emit cgroup_fs cgroup2fs
+else
+	emit cgroup_fs "$(stat -f -c %T /sys/fs/cgroup 2>/dev/null)"
+fi
 
 # A command that the product runs on hosts, or that kubeadm insists on.
 for tool in sh tar sha256sum stat env systemd-run systemctl dpkg dnf mount losetup cp ip perl; do
@@ -101,15 +99,7 @@ for module in overlay br_netfilter vxlan ip_set ip_set_hash_ip ip_set_hash_net x
 		done
 	fi
 done
-# A dry run of modprobe succeeds for a module that a hardening guide has disabled.
-if have sed; then
-	for file in /etc/modprobe.d/*.conf /run/modprobe.d/*.conf /usr/lib/modprobe.d/*.conf; do
-		[ -r "$file" ] || continue
-		sed -nE 's/^[[:space:]]*blacklist[[:space:]]+([^[:space:]]+).*/\1/p
-			s/^[[:space:]]*install[[:space:]]+([^[:space:]]+)[[:space:]]+[^[:space:]]*(true|false)[[:space:]]*$/\1/p' "$file" |
-			while read -r module; do emit module_off "$module $file"; done
-	done
-fi
+modules_at_boot
 [ -e /proc/sys/net/bridge/bridge-nf-call-iptables ] && emit module br_netfilter
 [ -r /proc/filesystems ] && while read -r dev fs; do
 	[ "$fs$dev" = overlay"nodev" ] && emit module overlay
@@ -163,11 +153,11 @@ done 2>/dev/null
 # Listening sockets on the ports asked for, and who holds them. A busy node has many thousands of
 # sockets and open files.
 inodes='' held=''
-[ $# -eq 0 ] || listening=$(cat /proc/net/tcp /proc/net/tcp6 2>/dev/null | only ':0000 0A ')
+sockets() { if have grep; then exec grep -hF ':0000 0A ' "$@"; else exec cat "$@"; fi; }
+[ $# -eq 0 ] || listening=$(sockets /proc/net/tcp /proc/net/tcp6 2>/dev/null)
 for port in "$@"; do
-	hex=$(printf '%04X' "$port")
 	while read -r _ local _ state _ _ _ _ _ inode _; do
-		[ "${local##*:}" = "$hex" ] && [ "$state" = 0A ] || continue
+		[ "$state" = 0A ] && [ $((0x${local##*:})) -eq "$port" ] || continue
 		emit listen "$port ${local%:*} $inode"
 		inodes="$inodes $inode" held="$held|socket:.$inode]"
 	done <<-END
@@ -198,8 +188,8 @@ done
 for path in /etc/kubernetes/manifests/* /etc/kubernetes/pki/* /etc/kubernetes/pki/etcd/* /var/lib/kubelet/pki/*; do
 	[ -f "$path" ] && emit file "$path"
 done
-[ -r /etc/kubernetes/pki/ca.crt ] && emit ca "$(head -c 65536 /etc/kubernetes/pki/ca.crt | base64 -w 0)"
-[ -r /var/lib/ha-install/cluster.json ] && emit journal "$(head -c 65536 /var/lib/ha-install/cluster.json | base64 -w 0)"
+[ -f /etc/kubernetes/pki/ca.crt ] && emit ca "$(base64 -w 0 /etc/kubernetes/pki/ca.crt)"
+[ -f /var/lib/ha-install/cluster.json ] && emit journal "$(base64 -w 0 /var/lib/ha-install/cluster.json)"
 
 # Other runtimes by their sockets; firewalls by systemd, which says nothing when it does not run.
 for socket in /run/containerd/containerd.sock /run/docker.sock /run/crio/crio.sock /run/cri-dockerd.sock; do
@@ -217,12 +207,7 @@ done
 active fapolicyd && emit service fapolicyd
 [ -e /usr/lib/systemd/system/nm-cloud-setup.service ] &&
 	[ "$(systemctl is-enabled nm-cloud-setup.service 2>/dev/null)" = enabled ] && emit service nm-cloud-setup
-if have grep; then
-	[ -d /etc/fapolicyd ] && grep -hs '^allow perm=any all : dir=' /etc/fapolicyd/compiled.rules | lines fapolicyd_rule
-	grep -qs manage_etc_hosts /etc/hosts && emit hosts_rewritten 1
-	[ -n "$name" ] && grep -v '^[[:space:]]*#' /etc/hosts 2>/dev/null | grep -qiwF -- "$name" &&
-		! grep -qsiwF -- "$name" /etc/cloud/templates/hosts.*.tmpl && emit name_in_hosts 1
-fi
+[ -d /etc/fapolicyd ] && have grep && grep -hs '^allow perm=any all : dir=' /etc/fapolicyd/compiled.rules | lines fapolicyd_rule
 have ufw && [ -r /etc/ufw/ufw.conf ] && lines ufw </etc/ufw/ufw.conf
 
 if [ -S /run/docker.sock ] && active docker; then # asking would start it
@@ -234,56 +219,10 @@ elif have iptables-save; then
 	iptables-save 2>/dev/null | sed -nE 's/^:(cali|CILIUM|WEAVE|ANTREA|OVN)[-_].*/\1/p' | sort -u | lines pod_rules
 fi
 
-masked() { [ -L "/etc/systemd/system/$1" ] && [ "$(readlink "/etc/systemd/system/$1")" = /dev/null ]; }
-
-# systemd's gpt-auto-generator turns on a swap partition of the root's disk, unless fstab names any
-# swap, or the partition has the flag "no-auto" (bit 63).
-gpt_swap() {
-	[ -e /run/systemd/container ] || [ -e /etc/systemd/system-generators/systemd-gpt-auto-generator ] && return
-	grep -qsE '^[[:space:]]*[^#[:space:]]+[[:space:]]+[^[:space:]]+[[:space:]]+swap\>' /etc/fstab && return
-	grep -qsE '(^| )systemd\.(gpt_auto|swap)=(0|no|false|off)' /proc/cmdline && return
-	lsblk -nrsp -o TYPE,NAME "$(findmnt -nv -o SOURCE /)" | sed -n 's/^disk //p' | while read -r disk; do
-		lsblk -nrp -o NAME,PARTTYPE,PARTFLAGS "$disk"
-	done | while read -r part type flags; do
-		case $flags in 0x[89a-f]???????????????) continue ;; esac
-		[ "$type" = 0657fd6d-a4ab-43c4-84e5-0933c84b4f4f ] && ! masked "dev-${part#/dev/}.swap" && echo "$part by its partition type"
-	done
-}
-
-swap_at_boot() {
-	if ! masked swap.target; then
-		sed -nE '/noauto/d; s|^[[:space:]]*([^#[:space:]]+)[[:space:]]+[^[:space:]]+[[:space:]]+swap\>.*|\1 in /etc/fstab|p' /etc/fstab
-		gpt_swap
-	fi
-	for unit in /etc/systemd/system/*.wants/* /etc/systemd/system/*.requires/*.swap /usr/lib/systemd/system/*.wants/*.swap \
-		/run/systemd/generator/*.wants/dev-zram*.swap; do
-		case ${unit##*/} in
-		*.swap | zramswap.service | zram-config.service | zram-swap.service | dphys-swapfile.service | swapspace.service | systemd-swap.service) ;;
-		*) continue ;;
-		esac
-		case $unit in */swap.target.*/*) masked swap.target && continue ;; esac
-		[ -L "$unit" ] && [ "$(systemctl is-enabled "${unit##*/}")" != masked ] && echo "${unit##*/}"
-	done
-	[ -e /etc/waagent.conf ] && grep -qs '^ResourceDisk.EnableSwap=y' /etc/waagent.conf && echo /etc/waagent.conf
-}
-
 # What happens at the next boot, or in some night.
-if have sed; then
-	swap_at_boot | lines swap_at_boot
-	grep -Hs '^[[:space:]]*[A-Za-z]' /etc/sysctl.d/*.conf /etc/sysctl.conf |
-		sed -E 's/:[[:space:]]*([^=[:space:]]*)[[:space:]]*=?[[:space:]]*/ \1 /' | while read -r file key value; do
-		path=$key
-		case $key in */*) ;; *) while case $path in *.*) ;; *) false ;; esac do path=${path%%.*}/${path#*.}; done ;; esac
-		case $path in
-		net/ipv6/conf/all/forwarding | net/ipv6/conf/all/disable_ipv6 | net/ipv6/conf/default/disable_ipv6) emit ipv6_setting "$file $key $value" ;;
-		esac
-		case $path in
-		net/ipv4/ip_forward | net/ipv4/conf/all/forwarding) emit setting "$file $key $value" ;;
-		*[*?]* | net/bridge/* | net/netfilter/*) ;; # these appear with a module
-		*) [ -e "/proc/sys/$path" ] || emit unknown_setting "$file $key $value" ;;
-		esac
-	done
-fi 2>/dev/null
+swap_at_boot
+sysctls_at_boot
+hosts_at_boot "$name"
 if have unattended-upgrade; then
 	eval "$(apt-config shell upgrade APT::Periodic::Unattended-Upgrade reboot Unattended-Upgrade::Automatic-Reboot/b)"
 	[ "${upgrade:-0}" = 0 ] || { emit auto upgrade; [ "$reboot" != true ] || emit auto reboot; }

@@ -44,6 +44,18 @@ type rawListener struct {
 // Parse reads the output of facts.sh. Sent and received are the
 // operator's clock around the query.
 func Parse(out []byte, sent, received time.Time) (Facts, error) {
+	p, err := parseLines(out)
+	if err != nil {
+		return Facts{}, err
+	}
+	if p.begin.IsZero() || p.end.IsZero() {
+		return Facts{}, fmt.Errorf("read the host's facts: %w", errTruncated)
+	}
+	p.finish(sent, received)
+	return p.f, nil
+}
+
+func parseLines(out []byte) (parser, error) {
 	p := parser{sockets: map[string]string{}, firewalls: map[string]bool{}}
 	p.f = Facts{MTUs: map[string]int{}, Tools: map[string]bool{}, Sysctls: map[string]string{},
 		SysctlWritable: map[string]bool{}, Modules: map[string]bool{}, MACs: map[string]string{}}
@@ -53,14 +65,10 @@ func Parse(out []byte, sent, received time.Time) (Facts, error) {
 			continue
 		}
 		if err := p.line(key, value); err != nil {
-			return Facts{}, fmt.Errorf("read the host's facts: %s=%q: %w", key, value, err)
+			return parser{}, fmt.Errorf("read the host's facts: %s=%q: %w", key, value, err)
 		}
 	}
-	if p.begin.IsZero() || p.end.IsZero() {
-		return Facts{}, fmt.Errorf("read the host's facts: %w", errTruncated)
-	}
-	p.finish(sent, received)
-	return p.f, nil
+	return p, nil
 }
 
 // line parses one line. It skips values that some systems omit or format

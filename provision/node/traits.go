@@ -25,5 +25,5 @@ func traitsIn(seen map[string]host.FileInfo) traits {
 // HasSELinux reports whether the host's kernel runs SELinux, enforcing or not.
 func (f HostFacts) HasSELinux() bool { return f.traits.selinux }
 
-// LinkSettingPaths returns the files for NetworkManager, networkd and udev that a node may get. No restart is needed for them.
+// LinkSettingPaths returns the files for NetworkManager, networkd, udev and needrestart that a node may get. No restart is needed for them.
 func LinkSettingPaths() (paths []string) { return declared.LinkSettingPaths() }

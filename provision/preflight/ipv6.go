@@ -72,6 +72,10 @@ func ipv6Settings(s checkedHost) (out []verdict) {
 	if s.facts.Sysctls[ipv6Forwarding] != "1" && !s.facts.SysctlWritable[ipv6Forwarding] {
 		out = append(out, fail("net.ipv6.conf.all.forwarding is 0 and cannot be set", "1", "set it from outside the host (in the container manager), then try again")...)
 	}
+	return append(out, ipv6SysctlFiles(s)...)
+}
+
+func ipv6SysctlFiles(s checkedHost) (out []verdict) {
 	for _, line := range s.facts.IPv6SysctlFiles {
 		off := strings.HasPrefix(line.Value, "0")
 		if disables := strings.HasSuffix(line.Key, "disable_ipv6"); disables && !off || !disables && off && loadedAfterOurs(line.File) {

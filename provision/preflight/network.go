@@ -135,7 +135,7 @@ func decideEndpointName(s checkedHost) []verdict {
 		got = append(got, a.String())
 	}
 	v, former := vip(s.cluster), s.cluster.Former()
-	fix := "add it to DNS, or to /etc/hosts of every host" + s.alsoInTemplate()
+	fix, forgotten := s.resolveRemedy(), forgottenEndpointName(s)
 	switch {
 	case len(got) == 0 && v.IsValid():
 		return fail(name+" does not resolve", v.String(), fix)
@@ -144,10 +144,22 @@ func decideEndpointName(s checkedHost) []verdict {
 	case former != nil && former.Spec.Endpoint.Host == name: // its record can move only after the new balancer runs
 	case managed(s.cluster) && v.IsValid() && !slices.ContainsFunc(s.facts.Resolved, func(a netip.Addr) bool { return a.Unmap() == v }):
 		return fail(name+" resolves to "+strings.Join(got, ", "), v.String()+", the VIP", fix)
-	case s.facts.HostsRewritten && s.facts.NameInHosts:
-		return warn(name+" is in /etc/hosts, which cloud-init rewrites at each boot", "a name that also resolves after a reboot", fix)
+	case forgotten != nil:
+		return forgotten
 	}
 	return ok("%s resolves to %s", name, strings.Join(got, ", "))
+}
+
+func forgottenEndpointName(s checkedHost) []verdict {
+	if !s.facts.HostsRewritten || !s.facts.NameInHosts {
+		return nil
+	}
+	seen := endpointName(s.cluster) + " is in /etc/hosts, which cloud-init rewrites at each boot"
+	return warn(seen, "a name that also resolves after a reboot", s.resolveRemedy())
+}
+
+func (s checkedHost) resolveRemedy() string {
+	return "add it to DNS, or to /etc/hosts of every host" + s.alsoInTemplate()
 }
 
 // alsoInTemplate extends advice about /etc/hosts where an edit of that file would not last.

@@ -122,7 +122,8 @@ func decideUnattended(all []checkedHost) (out []Finding) {
 		}
 	}
 	check(func(s checkedHost) bool { return s.cluster.Balances(s.host) && s.facts.AutoUpgrade },
-		"unattended upgrades can restart HAProxy and keepalived", "give each host its own hour in the upgrade's timer, or exclude both packages")
+		"unattended upgrades can restart HAProxy and keepalived",
+		"give each host its own hour in the upgrade's timer; excluding both packages helps only if needrestart spares them too, as apply arranges on Ubuntu")
 	check(func(s checkedHost) bool { return s.is(inventory.RoleControlPlane) && s.facts.AutoReboot },
 		"unattended upgrades can reboot the host", "give each host its own hour for that, or turn automatic reboots off: two at once stop etcd")
 	return out

@@ -119,6 +119,9 @@ func (r *rollingReboot) reboot(ih inventory.Host) controlplane.Turn {
 }
 
 func (r *rollingReboot) requestReboot(ctx context.Context, ih inventory.Host) error {
+	if err := r.awaitInhibitors(ctx, ih); err != nil {
+		return err
+	}
 	member, api := "", ""
 	if isMaster(ih) {
 		member, api = layout.EtcdArgument(ih), layout.APIArgument(ih)

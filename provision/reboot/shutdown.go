@@ -34,7 +34,6 @@ import (
 	"github.com/ha-install/ha-install/provision/session"
 	"github.com/ha-install/ha-install/provision/snapshot"
 	"github.com/ha-install/ha-install/provision/status"
-	"github.com/ha-install/ha-install/provision/system"
 	"github.com/ha-install/ha-install/templates/timing"
 )
 
@@ -227,29 +226,11 @@ func (c *wholeCluster) stop(name string, ih inventory.Host, member string) phase
 	}
 }
 
-// powerOffDelay lets the run finish its journal, and release the lock.
-const powerOffDelay = 5 * time.Second
-
-func (c *wholeCluster) powerOff(ih inventory.Host) phase.Phase {
-	h := c.On(ih.Name)
-	return phase.Phase{
-		Name: "power-off", Host: ih.Name, Explain: explain(phase.ChangeRun, "the host", "POWERS OFF"),
-		Do: func(ctx context.Context) error {
-			delay := timing.LinkOf(ctx).Allow(powerOffDelay, timing.SurveyTrips)
-			timer := []string{"systemd-run", "--quiet", "--collect", fmt.Sprint("--on-active=", int(delay.Seconds())), "--timer-property=AccuracySec=100ms", "systemctl", "poweroff"}
-			if err := system.RunAll(ctx, h, timer); err != nil {
-				return err
-			}
-			_, err := h.Upload(ctx, host.File{Path: ImminentFile, Mode: 0o644, Content: []byte("off\n")})
-			return err
-		},
-	}
-}
-
-// powerOffWorker waits, because the kubelet ends the remaining pods first, and those may need the API.
+// powerOffWorker waits, because the remaining pods end first, and those may need the API.
 func (c *wholeCluster) powerOffWorker(ih inventory.Host) phase.Phase {
 	p := c.powerOff(ih)
-	p.GateTimeout, p.Gate = timing.RestartTimeout, []phase.Check{{Name: ih.Name + " to power off", Every: time.Second, Run: func(ctx context.Context) error {
+	p.GateTimeout = timing.RestartTimeout + inhibitorPatience
+	p.Gate = []phase.Check{{Name: ih.Name + " to power off", Every: time.Second, Run: func(ctx context.Context) error {
 		asking, cancel := timing.WithTimeout(ctx, powerOffDelay, timing.ReadTrips)
 		defer cancel()
 		if _, err := c.On(ih.Name).Stat(asking, ImminentFile); err == nil {

@@ -130,12 +130,14 @@ func parseBusy(name, text string) *host.BusyError {
 
 // Holder implements Locker.
 func (h *SSH) Holder(ctx context.Context) (*host.BusyError, error) {
-	out, err := h.Query(ctx, script(holderScript, "ha-install-holder", h.lockDir)...)
+	out, err := h.Query(ctx, h.holderQuery()...)
 	if err != nil || len(out) == 0 {
 		return nil, err
 	}
 	return parseBusy(h.cfg.Name, string(out)), nil
 }
+
+func (h *SSH) holderQuery() []string { return script(holderScript, "ha-install-holder", h.lockDir) }
 
 // maintain keeps the lock, and reopens the session whenever it is lost.
 func (d *heldLock) maintain(ctx context.Context, s *holdSession) {

@@ -8,6 +8,7 @@ import (
 	"crypto/sha256"
 	_ "embed"
 	"fmt"
+	"regexp"
 	"slices"
 	"sync"
 
@@ -55,22 +56,32 @@ func (p *picture) stat(paths ...string) (found map[string]host.FileInfo, unknown
 	return found, unknown
 }
 
-// Look implements look.Taker. It runs the queries in their order, and reads the files last.
+// Look implements look.Taker. It runs the queries in their order, then reads the files, and ends with q.Last.
 // It keeps no failure: the question is then asked alone, and gets its own error.
 func (h *SSH) Look(ctx context.Context, q *look.Questions) {
 	p, mark := h.picture(ctx), rand.Text() // before the command: a change meanwhile must void what it sees
 	files := slices.Compact(slices.Sorted(slices.Values(q.Files)))
 	paths := slices.Compact(slices.Sorted(slices.Values(slices.Concat(q.Paths, files))))
-	args := []string{mark}
-	for _, argv := range q.Queries {
-		args = append(args, host.Quote(argv)+" 2>/dev/null")
+	first := q.Queries
+	if q.Holder {
+		first = append(slices.Clone(first), h.holderQuery())
 	}
-	args = append(args, host.Quote(script(statScript, "stat", paths...)), host.Quote(append([]string{"cat", "--", "/dev/null"}, files...))+" 2>/dev/null")
+	// Only programs are large among the files that a look describes.
+	describe := script("only_programs_are_large=yes\n"+statScript, "stat", paths...)
+	queries := slices.Concat(first, [][]string{describe, append([]string{"cat", "--", "/dev/null"}, files...)}, q.Last)
+	args := []string{mark}
+	for i, argv := range queries {
+		line := lookLine(argv)
+		if i != len(first) { // stat tells of missing paths there
+			line += " 2>/dev/null"
+		}
+		args = append(args, line)
+	}
 	_, _ = phase.AskOnce(ctx, h.question("looked", paths...), func() (bool, error) {
 		errs := &tail{max: maxArguments * 4}
 		out, err := h.query(ctx, execution{argv: script(lookScript, "look", args...), env: h.sumsEnv(), stderr: errs})
 		parts, found := bytes.Split(out, []byte(mark)), map[string]host.FileInfo{} // each output, and its exit code
-		stat := 2 * len(q.Queries)
+		stat := 2 * len(first)
 		if err != nil || len(parts) != 2*len(args)-1 || string(parts[stat+1]) != "0" || onlyMissing(errs.String()) != nil || parseStat(parts[stat], found, false) != nil {
 			return false, err
 		}
@@ -84,13 +95,25 @@ func (h *SSH) Look(ctx context.Context, q *look.Questions) {
 		for name, content := range splitContents(parts[stat+2], files, found) {
 			p.answers[h.question("read", name)] = content
 		}
-		for i, argv := range q.Queries {
-			if string(parts[2*i+1]) == "0" {
+		for i, argv := range queries {
+			if aboutFiles := i == len(first) || i == len(first)+1; !aboutFiles && string(parts[2*i+1]) == "0" {
 				p.answers[h.question("query", argv...)] = parts[2*i]
 			}
 		}
 		return true, nil
 	})
+}
+
+// ownShell matches what a script could tell a subshell by.
+var ownShell = regexp.MustCompile(`\$\{?[0$]|PPID`)
+
+// lookLine returns the command line for a query. A script runs in a subshell, because starting programs is
+// most of what a look costs a host.
+func lookLine(argv []string) string {
+	if len(argv) < 4 || argv[0] != "sh" || argv[1] != "-c" || ownShell.MatchString(argv[2]) {
+		return host.Quote(argv)
+	}
+	return "(" + host.Quote(append([]string{"set", "--"}, argv[4:]...)) + "\n" + argv[2] + "\n)"
 }
 
 // splitContents cuts cat's output by the files' sizes. The sums leave out those that a write has shifted.

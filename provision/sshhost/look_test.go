@@ -25,6 +25,10 @@ func answers(ctx context.Context, h host.Reader, paths []string) (all []string) 
 		content, unread := h.ReadFile(ctx, path)
 		out, failed := h.Query(ctx, "head", "-c", "3", path)
 		all = append(all, fmt.Sprintf("%v %v %q %v %t %q %v", seen, err, content, unread, errors.Is(unread, fs.ErrNotExist), out, failed))
+		for _, text := range []string{`echo "$0"`, "set -eu; echo \"${left-}$#$1\"; left=over; cd /; exit 0 # )", "cat <<END\n$PWD\nEND", ""} {
+			out, failed = h.Query(ctx, "sh", "-c", text, "name", path)
+			all = append(all, fmt.Sprintf("%q %v", out, failed))
+		}
 	}
 	return all
 }
@@ -44,7 +48,16 @@ func TestALookChangesNoAnswer(t *testing.T) {
 	paths := append([]string{dir, dir + "/missing", dir + "/dangling"}, files...)
 	want, commands := answers(testContext(t), h, paths), 0
 	ctx := host.WithTracer(phase.Reusing(phase.WithReadings(testContext(t))), func(host.Trace) { commands++ })
-	look.Take(ctx, host.ReadOnly(h), func(q *look.Questions) { answers(ctx, q, paths) })
+	look.Take(ctx, host.ReadOnly(h), func(q *look.Questions) {
+		answers(ctx, q, paths)
+		q.Holder, q.Last = true, [][]string{{"echo", "last"}}
+	})
+	if held, err := h.Holder(ctx); held != nil || err != nil {
+		t.Errorf("the lock is held: %v, %v", held, err)
+	}
+	if out, err := h.Query(ctx, "echo", "last"); string(out) != "last\n" {
+		t.Errorf("the last answer is %q, %v", out, err)
+	}
 	if answers(ctx, h, files); commands != 1 {
 		t.Errorf("%d commands, want only the look", commands)
 	}

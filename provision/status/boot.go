@@ -7,12 +7,15 @@ import (
 	"strings"
 	"time"
 
+	"golang.org/x/sync/errgroup"
+
 	"github.com/ha-install/ha-install/inventory"
 	"github.com/ha-install/ha-install/provision/distribution"
 	"github.com/ha-install/ha-install/provision/failure"
 	"github.com/ha-install/ha-install/provision/host"
 	"github.com/ha-install/ha-install/provision/internal/declared"
 	"github.com/ha-install/ha-install/provision/phase"
+	"github.com/ha-install/ha-install/provision/preflight"
 	"github.com/ha-install/ha-install/provision/session"
 	"github.com/ha-install/ha-install/provision/status/internal/judge"
 	"github.com/ha-install/ha-install/templates/timing"
@@ -27,14 +30,29 @@ const inspectTimeout = 15 * time.Second
 
 // RequireBootable refuses to reboot hosts that lack something which their next boot needs.
 func RequireBootable(ctx context.Context, s *session.Session, hosts []inventory.Host) error {
-	found, err := session.Gather(ctx, s, hosts, func(ctx context.Context, ih inventory.Host, h host.Host) ([]declared.Gap, error) {
+	type outlook struct {
+		gaps   []declared.Gap
+		faults []preflight.BootFault
+	}
+	found, err := session.Gather(ctx, s, hosts, func(ctx context.Context, ih inventory.Host, h host.Host) (o outlook, _ error) {
 		ctx, cancel := timing.WithTimeout(ctx, timing.ForHosts(inspectTimeout, len(s.Cluster.Spec.Hosts)), timing.SurveyTrips)
 		defer cancel()
-		return declared.Inspect(ctx, h, s.Cluster, ih)
+		var asking errgroup.Group
+		asking.Go(func() (err error) { o.gaps, err = declared.Inspect(ctx, h, s.Cluster, ih); return err })
+		asking.Go(func() (err error) { o.faults, err = preflight.NextBoot(ctx, s.Cluster, ih, h); return err })
+		err := asking.Wait()
+		return o, err
 	})
 	var reasons []string
 	for _, name := range slices.Sorted(maps.Keys(found)) {
-		for _, g := range judge.Certain(found[name], s.Admission().Found) {
+		for _, f := range found[name].faults {
+			if f.Fatal {
+				reasons = append(reasons, name+": "+f.String())
+			} else {
+				phase.Tell(ctx, "warning: "+name+": "+f.String())
+			}
+		}
+		for _, g := range judge.Certain(found[name].gaps, s.Admission().Found) {
 			if g.Vital {
 				reasons = append(reasons, name+": "+g.String())
 			}

@@ -7,11 +7,14 @@ import (
 
 	"github.com/ha-install/ha-install/inventory"
 	"github.com/ha-install/ha-install/provision/host"
+	"github.com/ha-install/ha-install/provision/internal/declared"
 	"github.com/ha-install/ha-install/provision/internal/diagnose"
 	"github.com/ha-install/ha-install/provision/internal/gatekeeper"
+	"github.com/ha-install/ha-install/provision/internal/handedit"
 	"github.com/ha-install/ha-install/provision/quorum"
 	"github.com/ha-install/ha-install/provision/state"
 	"github.com/ha-install/ha-install/provision/status/internal/facts"
+	"github.com/ha-install/ha-install/templates"
 	"github.com/ha-install/ha-install/test/clusters"
 )
 
@@ -44,6 +47,13 @@ func TestTheFirstCause(t *testing.T) {
 	type faults = []func(*Status)
 	const worker = 4
 	full := func(st *Status) { st.Hosts[1].Disks = []Disk{{Path: "/var/lib/etcd", Used: 0.5, InodesUsed: 1}} }
+	editedRuntime := func(kubeletDown bool) func(*Status) {
+		return func(st *Status) {
+			file := declared.Item{Kind: declared.FileKind, Name: templates.ContainerdConfigPath}
+			st.Hosts[worker-1].Containerd = OK
+			st.Hosts[worker-1].details.Gaps = []declared.Gap{{Item: file, Edited: true, Dormant: kubeletDown}}
+		}
+	}
 	for _, row := range []struct {
 		says   string
 		faults faults
@@ -93,6 +103,20 @@ func TestTheFirstCause(t *testing.T) {
 		}}, "split : run ha-install recover 'my prod.yaml'", 1},
 		{"the VIP without the ipv6VIP", faults{func(st *Status) { st.Hosts[1].HoldsVIP, st.Hosts[1].HoldsIPv6VIP = true, new(false) }}, "ipv6-vip cp-2: run ha-install apply", 1},
 		{"the ipv6VIP without the VIP", faults{func(st *Status) { st.Hosts[1].HoldsIPv6VIP = new(true) }}, "ipv6-vip cp-2: see on cp-2 ip -6 address", 1},
+		{"a limit that is too low is written again", faults{down(2, diagnose.APIServer, diagnose.OutOfMemory), func(st *Status) {
+			st.Hosts[1].details.MemoryLimits = map[string]int64{"kube-apiserver": 80 << 20}
+			st.Hosts[1].details.Memory.Available = 1 << 30
+		}}, "out-of-memory cp-2: run ha-install upgrade", 1},
+		{"a host without memory needs more", faults{down(2, diagnose.APIServer, diagnose.OutOfMemory)}, "out-of-memory cp-2: see on cp-2 ps", 1},
+		{"an edited manifest explains unknown words", faults{down(2, diagnose.Scheduler, diagnose.Unknown), func(st *Status) {
+			st.Hosts[1].details.Edits = []handedit.Finding{{Where: handedit.ManifestOf("kube-scheduler")}}
+		}}, "file-changed cp-2: run ha-install upgrade", 1},
+		{"an edited runtime explains a kubelet that cannot start", faults{down(worker, diagnose.Kubelet, diagnose.Dependency), editedRuntime(true)},
+			"file-changed w-1: run ha-install apply", 1},
+		{"but not a Node that is merely not heard", faults{editedRuntime(false), func(st *Status) {
+			st.Endpoint.Err, st.Hosts[worker-1].Kubelet, st.Hosts[worker-1].Node = "refused", OK, "not ready: no status"
+			st.Hosts[worker-1].details.Logs.Findings = []diagnose.Finding{{Component: diagnose.Kubelet, Installed: true, Running: true}}
+		}}, "endpoint : see ha-install preflight", 2},
 		{"a clock", faults{func(st *Status) { st.Hosts[1].Clock.Offset = 2 * 3600e9 }}, "clock cp-2: run on cp-2 timedatectl set-ntp true", 1},
 		{"a read-only disk", faults{func(st *Status) { st.Hosts[1].Disks = []Disk{{Path: "/var/lib/etcd", ReadOnly: true}} }}, "disk-read-only cp-2: see on cp-2 journalctl", 1},
 		{"a check that timed out", faults{func(st *Status) { st.Hosts[1].Unchecked, st.Hosts[1].details.Late = []string{"its static pods"}, true }}, "unchecked : see ha-install status --timeout", 1},

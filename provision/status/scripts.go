@@ -18,7 +18,7 @@ const (
 )
 
 var (
-	// NodeProbeScript prints the state of containerd, and of the file systems that hold a node's data.
+	// NodeProbeScript prints the state of the file systems that hold a node's data.
 	NodeProbeScript = read.NodeProbeScript
 	// LastWordsScript prints the end of the logs of the components that its arguments name.
 	LastWordsScript = diagnose.Script

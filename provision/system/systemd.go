@@ -4,7 +4,9 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"strconv"
 	"strings"
+	"time"
 
 	"github.com/ha-install/ha-install/provision/host"
 )
@@ -30,7 +32,13 @@ func UnitActive(ctx context.Context, h host.Reader, unit string) (bool, error) {
 type Unit struct {
 	Active   bool // or reloading
 	Disabled bool // no boot starts it
+	Missing  bool // it has no file
+	// Restarts counts those by systemd itself, since somebody last started the unit.
+	Restarts int
+	Changed  time.Duration // when its state last changed, after the kernel's boot
 }
+
+const unitProperties = "ActiveState,UnitFileState,LoadState,NRestarts,StateChangeTimestampMonotonic"
 
 // ReadUnits returns the state of each unit, in one round trip.
 func ReadUnits(ctx context.Context, h host.Reader, names ...string) ([]Unit, error) {
@@ -38,7 +46,7 @@ func ReadUnits(ctx context.Context, h host.Reader, names ...string) ([]Unit, err
 	if len(names) == 0 {
 		return units, nil
 	}
-	out, err := h.Query(ctx, append([]string{"systemctl", "show", "--property", "ActiveState,UnitFileState"}, names...)...)
+	out, err := h.Query(ctx, append([]string{"systemctl", "show", "--property", unitProperties}, names...)...)
 	if err != nil {
 		return units, err
 	}
@@ -47,12 +55,27 @@ func ReadUnits(ctx context.Context, h host.Reader, names ...string) ([]Unit, err
 		return units, fmt.Errorf("systemctl show describes %d of %d units", len(blocks), len(names))
 	}
 	for i, block := range blocks {
-		has := func(lines ...string) bool {
-			return slices.ContainsFunc(strings.Fields(block), func(line string) bool { return slices.Contains(lines, line) })
-		}
-		units[i] = Unit{has("ActiveState=active", "ActiveState=reloading"), has("UnitFileState=disabled", "UnitFileState=enabled-runtime", "UnitFileState=masked")}
+		units[i] = parseUnit(block)
 	}
 	return units, nil
+}
+
+func parseUnit(block string) (u Unit) {
+	for line := range strings.FieldsSeq(block) {
+		switch key, value, _ := strings.Cut(line, "="); key {
+		case "ActiveState":
+			u.Active = value == "active" || value == "reloading"
+		case "UnitFileState":
+			u.Disabled = value == "disabled" || value == "enabled-runtime" || value == "masked"
+		case "LoadState":
+			u.Missing = value == "not-found"
+		case "NRestarts":
+			u.Restarts, _ = strconv.Atoi(value) // only services have it
+		case "StateChangeTimestampMonotonic":
+			u.Changed, _ = time.ParseDuration(value + "us") // it is 0 for a unit that never ran
+		}
+	}
+	return u
 }
 
 // StopUnits stops or disables units. It skips those that an interrupted run never

@@ -75,6 +75,8 @@ func unitFaults() []causedFault {
 		badConfig("containerd", "w-1", "/etc/containerd/config.toml", `echo 'not toml' >>$f`),
 		badConfig("haproxy", "lb-2", "/etc/haproxy/haproxy.cfg", `echo '    no-such-keyword' >>$f`),
 		badConfig("keepalived", "lb-2", "/etc/keepalived/keepalived.conf", `sed -i 's/interface .*/interface gone0/' $f`),
+		causedFault{name: "Docker's package turns the CRI off", kind: "file-changed", host: "w-1", says: "/etc/containerd/config.toml"}.
+			withFile("/etc/containerd/config.toml", `echo 'disabled_plugins = ["io.containerd.grpc.v1.cri"]' >$f`, "systemctl restart containerd"),
 		takenPort("the kubelet", "w-1", 10250, "true", "kubelet"),
 		takenPort("HAProxy", "lb-2", 6443, "true", "haproxy"),
 		causedFault{name: "the kubelet's program is gone", kind: "program-missing", host: "w-1", says: "kubelet keeps crashing"}.
@@ -97,6 +99,8 @@ func podFaults() []causedFault {
 			undo: runsOn("cp-2", "rm -f "+manifestsDir+"kube-scheduler.yaml.bak")},
 		causedFault{name: "the API server has a bad flag", kind: "bad-configuration", host: "cp-2", says: "unknown flag: --no-such-flag"}.
 			withFile(manifestsDir+"kube-apiserver.yaml", `sed -i 's/^\( *- \)kube-apiserver$/&\n\1--no-such-flag/' $f`, reread),
+		causedFault{name: "the API server lacks memory", kind: "out-of-memory", host: "cp-2", says: "the kernel kills it for lack of memory; its limit is 84 MB"}.
+			withFile(manifestsDir+"kube-apiserver.yaml", `sed -i 's/^    resources:$/&\n      limits: {memory: 80Mi}/' $f`, reread),
 		causedFault{name: "a manifest is gone", kind: "manifest-missing", host: "cp-3", says: "kube-controller-manager"}.
 			withFile(manifestsDir+"kube-controller-manager.yaml", "rm $f", "true"),
 	}

@@ -190,6 +190,13 @@ func fewCommands(t *testing.T) {
 	path := writeInventory(t, nil, nil)
 	wantNothingToApply(t, path, "after the install")
 	wantFewCommands(t, ha(t, "apply", "--debug", path))
+	// One more than the simulator counts: the first command of a connection checks that it has root.
+	said := ha(t, "status", "--timeout", "30s", "--debug", path).stderr
+	for host, most := range map[string]int{"w-1": 2, "lb-1": 3, "cp-2": 7} {
+		if lines := regexp.MustCompile(`debug +`+host+` .*`).FindAllString(said, -1); len(lines) > most {
+			t.Errorf("status sent %s more than %d commands:\n%s", host, most, strings.Join(lines, "\n"))
+		}
+	}
 	for _, reading := range []string{"status", "plan", "reboot --plan"} {
 		if r := ha(t, append(strings.Fields(reading), "--debug", path)...); !strings.Contains(r.stderr, "debug    w-1") {
 			t.Errorf("%s --debug logs no command:\n%s", reading, r.tail())

@@ -84,8 +84,14 @@ func suites() map[string][]part {
 			{"kube-proxy is deleted", kubeProxyDeleted},
 			{"every item", everyDeclaredItem}, // last: it leaves timers
 		},
-		"sick":   sickSuite(),
-		"causes": {fresh, {"causes", causes}},
+		"sick": sickSuite(),
+		"causes": {
+			fresh,
+			{"a stalled disk", aStalledDisk},
+			{"swap at the next boot", swapAtTheNextBoot},
+			{"an expired kubeconfig", anExpiredKubeconfig},
+			{"causes", causes},
+		},
 		"manual": {
 			{"a calm install", calmInstall},
 			{"status on one screen", statusOnOneScreen},

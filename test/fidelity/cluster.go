@@ -42,8 +42,8 @@ func nodes() []Claim {
 		{"a disabled unit runs on", []string{"systemctl show"}, func(ctx context.Context, s *Scene) string {
 			s.ends(ctx, []string{"systemctl", "disable", "kubelet.service"})
 			units, err := system.ReadUnits(ctx, s.Host, "containerd", "kubelet")
-			return fmt.Sprint(units, " ", seen(err), " ", s.ends(ctx, []string{"systemctl", "enable", "kubelet.service"}))
-		}, "[{true false} {true true}] done done"},
+			return fmt.Sprint(unitStates(units), " ", seen(err), " ", s.ends(ctx, []string{"systemctl", "enable", "kubelet.service"}))
+		}, "[[true false false] [true true false]] done done"},
 		{"a node has its software, and forwards", []string{"sh ... ha-install-software", "sh ... ha-install-kernel"}, func(ctx context.Context, s *Scene) string {
 			software, first := s.query(ctx, "sh", "-c", status.SoftwareScript, "software", "yes", "kubelet", "/usr/local/bin/kubeadm", "nothing")
 			kernel, second := s.query(ctx, "sh", "-c", status.KernelScript, "kernel", "net/ipv4/ip_forward")
@@ -337,6 +337,8 @@ func objects() []Claim {
 		namesResolve(),
 		logsAreFound(),
 		dataDirectoriesAreFound(),
+		aHostTellsItsTimes(),
+		nothingStandsInTheWayOfABoot(),
 		{"one scheduler and one controller-manager lead", []string{"GET"}, in(func(ctx context.Context, _ *Scene, c *kube.Client) string {
 			leaders, err := c.Leaders(ctx)
 			return fmt.Sprint(len(leaders), " ", seen(err))

@@ -2,12 +2,18 @@ package fidelity
 
 import (
 	"context"
+	"errors"
+	"fmt"
 	"regexp"
+	"slices"
 	"strings"
 
 	"github.com/ha-install/ha-install/provision/host"
+	"github.com/ha-install/ha-install/provision/hostfacts"
 	"github.com/ha-install/ha-install/provision/layout"
+	"github.com/ha-install/ha-install/provision/reboot"
 	"github.com/ha-install/ha-install/provision/status"
+	"github.com/ha-install/ha-install/provision/system"
 )
 
 var componentState = regexp.MustCompile(`(?m)^(component|installed|alive|LoadState|ActiveState)=.*`)
@@ -20,7 +26,7 @@ func logsAreFound() Claim {
 		"component=kubelet LoadState=loaded ActiveState=active component=keepalived LoadState=not-found ActiveState=inactive done"}
 }
 
-var nodeState = regexp.MustCompile(`(?m)^(?:(LoadState=.*|ActiveState=.*|readonly=.*)|disk=[0-9a-f]+(?: [0-9]+){5} (/|/var/lib/[a-z]+)|aside=[0-9]+\t(.*/fidelity.*))$`)
+var nodeState = regexp.MustCompile(`(?m)^(?:(readonly=.*)|disk=[0-9a-f]+(?: [0-9]+){5} (/|/var/lib/[a-z]+)|aside=[0-9]+\t(.*/fidelity.*))$`)
 
 func dataDirectoriesAreFound() Claim {
 	return Claim{"a master lists the file systems of its data directories, and what was moved aside", nil, func(ctx context.Context, s *Scene) string {
@@ -35,5 +41,39 @@ func dataDirectoriesAreFound() Claim {
 		}
 		_, err := s.Host.Run(ctx, host.Command{Argv: []string{"rm", "-f", moved}})
 		return strings.Join(append(all, end, seen(err)), " ")
-	}, "LoadState=loaded ActiveState=active / /var/lib/etcd /var/lib/kubelet /var/lib/containerd /etc/cni/net.d/fidelity.ha-install-1 done done"}
+	}, "/ /var/lib/etcd /var/lib/kubelet /var/lib/containerd /etc/cni/net.d/fidelity.ha-install-1 done done"}
+}
+
+var clockLines = regexp.MustCompile(`(?m)^(clock_begin|clock_end|memory|journal)=[0-9]`)
+
+func aHostTellsItsTimes() Claim {
+	return Claim{"a master tells its clock, its memory and its operations", []string{"date"}, func(ctx context.Context, s *Scene) string {
+		first, began := s.query(ctx, "sh", "-c", status.HostProbeScript, "sh", "journals="+host.JournalDir)
+		last, ended := s.query(ctx, "date", "+clock_end=%s.%N")
+		var keys []string
+		for _, m := range clockLines.FindAllStringSubmatch(first+"\n"+last, -1) {
+			keys = append(keys, m[1])
+		}
+		return strings.Join(append(slices.Compact(keys), began, ended), " ")
+	}, "clock_begin memory journal clock_end done done"}
+}
+
+func nothingStandsInTheWayOfABoot() Claim {
+	return Claim{"no program blocks a shutdown, and only swap in fstab would spoil the next boot", nil, func(ctx context.Context, s *Scene) string {
+		blocking, end := s.query(ctx, "sh", "-c", reboot.InhibitorsScript, "sh")
+		before, err := hostfacts.ReadNextBoot(ctx, s.Host, "", false)
+		fstab, _ := s.Host.ReadFile(ctx, "/etc/fstab") // a simulated host has none
+		_, added := s.Host.Upload(ctx, host.File{Path: "/etc/fstab", Mode: 0o644, Content: append(slices.Clone(fstab), "\n/swap.img none swap sw 0 0\n"...)})
+		after, failed := hostfacts.ReadNextBoot(ctx, s.Host, "", false)
+		_, removed := s.Host.Upload(ctx, host.File{Path: "/etc/fstab", Mode: 0o644, Content: append(fstab, '\n')})
+		return fmt.Sprintf("%q %s %q %q %s", blocking, end, before.SwapAtBoot, after.SwapAtBoot, seen(errors.Join(err, added, failed, removed)))
+	}, `"" done [] ["/swap.img in /etc/fstab"] done`}
+}
+
+// unitStates leaves out the counts and times, which differ from run to run.
+func unitStates(units []system.Unit) (states [][3]bool) {
+	for _, u := range units {
+		states = append(states, [3]bool{u.Active, u.Disabled, u.Missing})
+	}
+	return states
 }

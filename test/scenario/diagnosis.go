@@ -1,6 +1,7 @@
 package scenario
 
 import (
+	"github.com/ha-install/ha-install/provision/hostfacts"
 	"github.com/ha-install/ha-install/provision/status"
 	"github.com/ha-install/ha-install/test/sim"
 )
@@ -12,5 +13,6 @@ func teachDiagnosis(w *sim.World) {
 	w.Script(status.WholeKeysScript, (*sim.Host).WholeKeys)
 	w.Script(status.KernelScript, (*sim.Host).Switches)
 	w.Script(status.SoftwareScript, (*sim.Host).Software)
+	w.Script(hostfacts.NextBootScript, (*sim.Host).NextBoot)
 	w.Script(status.RenderScript, (*sim.Host).RenderRecord)
 }

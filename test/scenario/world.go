@@ -180,6 +180,7 @@ func teachRenewals(w *sim.World) {
 
 // teachReboots registers the scripts of reboot.
 func teachReboots(w *sim.World) {
+	w.Script(reboot.InhibitorsScript, (*sim.Host).Inhibitors)
 	w.Script(reboot.StateScript, (*sim.Host).BootState)
 	w.StepScript(reboot.Script, func(h *sim.Host, args []string) []func() error { return h.Reboot(args[1] != "", reboot.ImminentFile) })
 	w.StepScript(reboot.StopScript, func(h *sim.Host, args []string) []func() error { return h.StopComponents(args[0] != "") })

@@ -143,7 +143,7 @@ func (h *Host) run(argv []string, stdin []byte) ([]byte, error) {
 			return nil, nil // also without a file
 		}
 	case "systemd-run":
-		if argv[len(argv)-1] == "poweroff" {
+		if slices.Contains(argv, "poweroff") {
 			h.powerOffSoon()
 			return nil, nil
 		}
@@ -277,7 +277,7 @@ func (h *Host) query(argv []string) ([]byte, error) {
 			state = "active"
 		}
 		fmt.Fprintln(&b, state)
-	case strings.HasPrefix(line, "systemctl show --property ActiveState,UnitFileState "):
+	case strings.HasPrefix(line, "systemctl show --property ActiveState,UnitFileState,LoadState,NRestarts,StateChangeTimestampMonotonic "):
 		b.WriteString(h.unitStates(argv[4:]))
 	case line == "systemctl show --property NRestarts --value kubelet.service":
 		fmt.Fprintln(&b, h.restarts())
@@ -306,6 +306,8 @@ func (h *Host) query(argv []string) ([]byte, error) {
 		return h.askHAProxy(argv)
 	case argv[0] == "perl" && len(argv) == 7:
 		return h.hear(argv)
+	case line == "date +clock_end=%s.%N":
+		fmt.Fprintf(&b, "clock_end=%.9f\n", float64(time.Now().Add(h.Clock).UnixNano())/1e9)
 	case argv[0] == "awk" && strings.HasPrefix(argv[1], `BEGIN { RS = "."; `):
 		return h.tokenHeaders(argv[2:]), nil
 	case argv[0] == templates.BackupProgram && argv[1] == "help":

@@ -189,7 +189,7 @@ func (h *Host) followKubelet() {
 	switch {
 	case !h.active(kubeletUnit):
 		now.Status, now.Reason, now.Message = corev1.ConditionUnknown, "NodeStatusUnknown", kubeletSilent
-	case !h.active(containerdUnit):
+	case !h.active(containerdUnit), string(h.Files[containerdConfig].Content) == dockersConfig:
 		now.Status, now.Reason, now.Message = corev1.ConditionFalse, "KubeletNotReady", runtimeDown
 	}
 	if was := n.Status.Conditions[0]; was.Message != now.Message && was.Message != noNetwork {

@@ -120,6 +120,7 @@ func (h *Host) facts(args []string) []byte {
 		say("listen=%s 00000000 1\nsocket=1 64 haproxy", port)
 	}
 	h.ipv6Facts(say)
+	b.Write(h.swapAtBoot())
 	h.traces(say, etcd)
 	say("clock_end=%s", stamp())
 	return []byte(b.String())
@@ -130,13 +131,16 @@ func (h *Host) StatusProbe(args []string) []byte {
 	var b strings.Builder
 	say := func(format string, v ...any) { fmt.Fprintf(&b, format+"\n", v...) }
 	now := float64(time.Now().Add(h.Clock).UnixNano()) / 1e9
-	say("clock_begin=%.9f\nboot=%s\ninit=1 (systemd) S 0 1 1 0 -1 4194560 1 2 3 4 5 6 7 8 20 0 1 0 1000 9 9\nuptime=4252.17", now, h.bootID())
+	say("clock_begin=%.9f\nboot=%s\ninit=1 (systemd) S 0 1 1 0 -1 4194560 1 2 3 4 5 6 7 8 20 0 1 0 1000 9 9\nuptime=%.2f", now, h.bootID(), uptime.Seconds())
+	say("memory=8000000 6000000")
 	for _, arg := range args {
 		kind, path, _ := strings.Cut(arg, "=")
 		f, there := h.Files[path]
 		switch {
 		case kind == "disk":
 			say("disk=40000000 %d %s", 30000000-h.Filled, path)
+		case kind == "journals":
+			b.WriteString(h.journalTimes())
 		case kind == "etcd" && there && len(h.under(etcdDir+"/member")) == 0:
 			say("etcd=empty")
 		case kind == "cert" && there:
@@ -144,7 +148,6 @@ func (h *Host) StatusProbe(args []string) []byte {
 			b.WriteString(certificatesIn(string(f.Content)))
 		}
 	}
-	say("clock_end=%.9f", now)
 	return []byte(b.String())
 }
 

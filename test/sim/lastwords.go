@@ -33,6 +33,7 @@ func (h *Host) LastWords(args []string) ([]byte, error) {
 				say("LoadState=not-found\nActiveState=inactive\nSubState=dead")
 			} else if h.active(name + ".service") {
 				say("LoadState=loaded\nActiveState=active\nSubState=running")
+				b.WriteString(h.formerExit(name))
 			} else if words == "" {
 				say("LoadState=loaded\nActiveState=inactive\nSubState=dead")
 			} else {
@@ -50,8 +51,11 @@ func (h *Host) LastWords(args []string) ([]byte, error) {
 			if name == "etcd" && h.hasFormerData() {
 				say(`| %s stderr F {"level":"warn","msg":"request sent was ignored by remote peer due to cluster ID mismatch"}`, crash.Format(time.RFC3339Nano))
 			}
+			b.WriteString(h.formerRun(name))
 		} else if h.waitsForImage(name) {
 			say("kubelet=%s h kubelet[9]: %s", seconds(crash), words)
+		} else if words == Killed {
+			say("run=1.log\noom=yes\nbegan=%s\nended=%s", crash.Format(time.RFC3339Nano), seconds(crash))
 		} else if words != "" {
 			say("run=1.log\nbegan=%[1]s\nended=%[2]s\n| %[1]s stderr F %[3]s", crash.Format(time.RFC3339Nano), seconds(crash), words)
 		}

@@ -19,14 +19,6 @@ func (h *Host) Mount(directory string, bytes, inodes int) {
 // NodeProbe answers status.NodeProbeScript.
 func (h *Host) NodeProbe(args []string) ([]byte, error) {
 	var b strings.Builder
-	load, active := "not-found", "inactive"
-	if _, there := h.exists("containerd.service"); there {
-		load = "loaded"
-	}
-	if h.active("containerd.service") {
-		active = "active"
-	}
-	fmt.Fprintf(&b, "LoadState=%s\nActiveState=%s\n", load, active)
 	directories := []string{"/"}
 	if _, there := h.Files[args[0]]; there {
 		directories = append(directories, args[1])

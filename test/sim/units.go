@@ -23,7 +23,11 @@ func (h *Host) unitStates(names []string) string {
 		} else if u != nil && u.Enabled {
 			file = "enabled"
 		}
-		blocks = append(blocks, "ActiveState="+active+"\nUnitFileState="+file+"\n")
+		load := "loaded"
+		if file == "" {
+			load = "not-found"
+		}
+		blocks = append(blocks, "ActiveState="+active+"\nUnitFileState="+file+"\nLoadState="+load+"\n"+h.restartProperties(name))
 	}
 	return strings.Join(blocks, "\n")
 }

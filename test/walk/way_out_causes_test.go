@@ -224,6 +224,12 @@ var causes = map[string]situation{
 	"swap":              kubeletEnds("running with swap on is not supported"),
 	"unknown":           kubeletEnds("it broke"),
 
+	"file-changed": on(threeMasters, func(o *Operator) { o.World.Host("w-1").DisableCRI() }),
+	"out-of-memory": {threeMasters, func(o *Operator) func() {
+		etcdEnds(sim.Killed).make(o)
+		return func() { o.must("replace INVENTORY cp-3") } // with a larger machine
+	}},
+
 	"disk-full":         editsFiles("w-1", func(h *sim.Host) { h.Mount("/var/lib/containerd", 99, 1) }),
 	"disk-read-only":    after(),
 	"tunnels-forbidden": undone("w-1", func(h *sim.Host, on bool) { h.ForbidsTunnels = on }),

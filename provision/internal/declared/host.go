@@ -33,12 +33,13 @@ type NodeInputs struct {
 // NodeFiles are the kernel's settings, containerd's, and the units of a node that is not adopted.
 func (h Host) NodeFiles(in NodeInputs) ([]templates.File, error) {
 	files, err := templates.HostFiles(h.Cluster, h.Host, in.Bundled...)
-	return slices.Concat(files, h.Release.NodeFiles, in.Links.files(h.Cluster.Spec.Network.CNI), in.Egress), err
+	neighbours := slices.Concat(in.Links.files(h.Cluster.Spec.Network.CNI), h.needrestart(needrestartNode, "containerd|kubelet"), h.logind())
+	return slices.Concat(files, h.Release.NodeFiles, neighbours, in.Egress), err
 }
 
 // Node is a node with these files. kubeadm starts the kubelet of one that is not in service yet.
 func (h Host) Node(files []host.File, inService bool) Set {
-	kubelet := Unit{Name: "kubelet", Reads: []string{templates.ProxyPath}, Reload: "restart"}
+	kubelet := Unit{Name: "kubelet", Reads: []string{templates.ProxyPath, logindDelay}, Reload: "restart"}
 	if !inService {
 		kubelet.MayRest, kubelet.Reload = true, "try-restart"
 	}
@@ -59,7 +60,7 @@ func (h Host) BalancerFiles(b templates.Balancer) ([]host.File, error) {
 	files, err := templates.BalancerFiles(h.Cluster, h.Host, b)
 	local := h.Cluster.BalancingOn(h.Host).BalancesLocally()
 	dropIns := slices.DeleteFunc(slices.Clone(h.Release.BalancerFiles), func(f templates.File) bool { return local && strings.Contains(f.Path, "/keepalived.") })
-	return hostfiles.FromTemplates(append(files, dropIns...)), err
+	return hostfiles.FromTemplates(slices.Concat(files, dropIns, h.needrestart(needrestartBalancer, "haproxy|keepalived"))), err
 }
 
 // Balancer runs the daemons that the files configure. HAProxy is the first unit.
@@ -174,4 +175,4 @@ func (h Host) joinedFiles(record string) map[string]string {
 
 // dispensable matches the items without which a host still boots into the cluster. An earlier release or
 // inventory may not have had them.
-var dispensable = regexp.MustCompile(`^(kubeadm|ctr|iptables)$|/(crictl\.yaml$|certs\.d/|NetworkManager/|udev/|networkd\.conf\.d/|ha-install/)|/ha-install-proxy$|\.service\.d/.*ha-install`)
+var dispensable = regexp.MustCompile(`^(kubeadm|ctr|iptables)$|/(crictl\.yaml$|certs\.d/|NetworkManager/|udev/|needrestart/|logind\.conf\.d/|networkd\.conf\.d/|ha-install/)|/ha-install-proxy$|\.service\.d/.*ha-install`)

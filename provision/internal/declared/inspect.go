@@ -29,18 +29,29 @@ var SoftwareScript string
 
 const osRelease = "/etc/os-release"
 
-// Gap is an item that a host does not have as declared, although its daemons run.
+// Gap is an item that a host does not have as declared.
 type Gap struct {
 	Item
 	Edited bool // the file is there, with another content
-	Text   string
-	Remedy string // a clause that ends with the command
+	// Dormant means that the item's daemon does not run, so the host may not be set up at all.
+	Dormant bool
+	Text    string
+	Remedy  string // a clause that ends with the command
 }
 
 func (g Gap) String() string { return g.Text + "; " + g.Remedy }
 
+// ByApply reports whether apply closes the gap.
+func (g Gap) ByApply() bool { return g.Edited || g.Remedy == byApply }
+
 // Inspect compares a host with its whole declaration.
 func Inspect(ctx context.Context, r host.Reader, c *inventory.Cluster, ih inventory.Host) ([]Gap, error) {
+	gaps, err := InspectAll(ctx, r, c, ih)
+	return slices.DeleteFunc(gaps, func(g Gap) bool { return g.Dormant }), err
+}
+
+// InspectAll is Inspect with the dormant gaps.
+func InspectAll(ctx context.Context, r host.Reader, c *inventory.Cluster, ih inventory.Host) ([]Gap, error) {
 	h, found, err := identify(ctx, r, Host{Host: ih, Cluster: c})
 	if err != nil {
 		return nil, err
@@ -56,7 +67,8 @@ func Inspect(ctx context.Context, r host.Reader, c *inventory.Cluster, ih invent
 	var gaps []Gap
 	for _, item := range items {
 		g := seen.judge(h, item)
-		if g.Text != "" && seen.units[item.unit].Active && !slices.ContainsFunc(gaps, func(known Gap) bool { return known.Text == g.Text }) {
+		g.Dormant = !seen.units[item.unit].Active
+		if g.Text != "" && !slices.ContainsFunc(gaps, func(known Gap) bool { return known.Text == g.Text && known.Dormant == g.Dormant }) {
 			gaps = append(gaps, g)
 		}
 	}
@@ -114,8 +126,7 @@ func (h Host) observe(ctx context.Context, r host.Reader, items []Item) (o obser
 		for i, u := range units {
 			o.units[names[i]] = u
 		}
-		withImages := map[bool]string{true: "yes", false: "no"}[h.getsSoftware() && o.units["containerd"].Active] // ctr would wait for it
-		out, err := r.Query(ctx, append([]string{"sh", "-c", SoftwareScript, "ha-install-software", withImages}, namesOf(ProgramKind, items)...)...)
+		out, err := readSoftware(ctx, r, h.getsSoftware() && o.units["containerd"].Active, items) // ctr would wait for it
 		o.programs, o.images = parseSoftware(string(out))
 		if wanted := namesOf(PackageKind, items); err == nil && len(wanted)+len(sets.New(packaged...).Intersection(sets.New(o.programs...))) > 0 {
 			o.packages, err = hostpkg.For(h.Release.Family).Missing(ctx, r, append(wanted, packaged...))
@@ -124,6 +135,11 @@ func (h Host) observe(ctx context.Context, r host.Reader, items []Item) (o obser
 	})
 	err := asking.Wait()
 	return o, err
+}
+
+func readSoftware(ctx context.Context, r host.Reader, withImages bool, items []Item) ([]byte, error) {
+	argv := []string{"sh", "-c", SoftwareScript, "ha-install-software", map[bool]string{true: "yes", false: "no"}[withImages]}
+	return r.Query(ctx, append(argv, namesOf(ProgramKind, items)...)...)
 }
 
 // parseSoftware returns the missing programs, and the repositories of which no image in use is left. An

@@ -83,12 +83,12 @@ func (t Links) files(cni inventory.CNI) (files []templates.File) {
 	return files
 }
 
-// LinkSettingPaths returns the files for NetworkManager, networkd and udev that a node may get. No restart is needed for them.
+// LinkSettingPaths returns the files for NetworkManager, networkd, udev and needrestart that a node may get. No restart is needed for them.
 func LinkSettingPaths() (paths []string) {
 	for _, s := range linkSettings {
 		paths = append(paths, s.Path)
 	}
-	return paths
+	return append(paths, needrestartNode)
 }
 
 func changedLinkSettings(changed []string) []linkSetting {

@@ -4,7 +4,9 @@ import (
 	"context"
 
 	"github.com/ha-install/ha-install/inventory"
+	"github.com/ha-install/ha-install/provision/distribution"
 	"github.com/ha-install/ha-install/provision/host"
+	"github.com/ha-install/ha-install/provision/hostpkg"
 	"github.com/ha-install/ha-install/provision/internal/look"
 	"github.com/ha-install/ha-install/provision/system"
 	"github.com/ha-install/ha-install/templates"
@@ -16,16 +18,23 @@ func (h Host) NoteFiles(ctx context.Context, q *look.Questions) {
 	q.Paths = append(q.Paths, namesOf(FileKind, items)...)
 }
 
-// NoteInspection notes all that Inspect asks, but for ctr, which hangs on a stopped containerd.
+// NoteInspection notes all that Inspect asks of a host whose daemons run. The look hangs if systemd or containerd does.
 func (h Host) NoteInspection(ctx context.Context, q *look.Questions) {
 	items := h.likelyItems(ctx, q)
 	q.Paths = append(q.Paths, namesOf(FileKind, items)...)
 	_, _ = readKernel(ctx, q, namesOf(SwitchKind, items))
 	_, _ = system.ReadUnits(ctx, q, namesOf(UnitKind, items)...)
+	_, _ = readSoftware(ctx, q, h.getsSoftware() && h.Role != inventory.RoleLoadBalancer, items)
+	if wanted := namesOf(PackageKind, items); len(wanted) > 0 { // only one of the two answers
+		for _, format := range []distribution.Format{distribution.Deb, distribution.RPM} {
+			_, _ = hostpkg.For(&distribution.Family{Format: format}).Missing(ctx, q, append(wanted, packaged...))
+		}
+	}
 }
 
 func (h Host) likelyItems(ctx context.Context, q *look.Questions) []Item {
 	known, _, _ := identify(ctx, q, h)
+	q.Paths = append(q.Paths, neighbourPaths...)
 	if h.Release.Family == nil {
 		h.Release = known.Release
 	}

@@ -60,6 +60,7 @@ const (
 	MissingProgram     Kind = "program-missing"
 	Swap               Kind = "swap"
 	AddressGone        Kind = "address-changed"
+	OutOfMemory        Kind = "out-of-memory"
 	// Dependency means that the fault is in another component, such as the API server's etcd.
 	Dependency Kind = "dependency"
 )
@@ -79,6 +80,7 @@ var meanings = map[Kind]string{
 	MissingProgram:     "its program is missing or cannot run",
 	AddressGone:        "the host no longer has the address that it is set up for",
 	Swap:               "swap is on",
+	OutOfMemory:        "the kernel kills it for lack of memory",
 	Dependency:         "it cannot reach a component that it needs",
 }
 
@@ -100,6 +102,10 @@ type Finding struct {
 	Words string
 	// Holder is the process that has the port, for PortInUse; nil if it was not found.
 	Holder *Process
+	// LastEnd is how its last process ended, even if the next one works; nil if the logs do not say.
+	LastEnd *End
+	// Stalls are the recent writes of etcd that took more than a second.
+	Stalls []Stall
 
 	failures []failure
 	// mountFailed is when, by the host's clock, the kubelet last could not mount a host path of the pod.

@@ -38,6 +38,21 @@ static_logs() {
 	done
 }
 
+# killed_for_memory tells whether the kernel has killed a process named $1 since the time $2. It knows 15 letters of a name.
+killed_for_memory() {
+	journalctl --quiet --no-pager --dmesg --since "$2" 2>/dev/null | grep -aq "Killed process [0-9]* ($(printf %.15s "$1"))"
+}
+
+# out_of_memory judges the container $2 of the component $1, whose log is $3. containerd misses some of the kernel's kills.
+out_of_memory() {
+	root=$(sed -n "s/^root *= *[\"']\(.*\)[\"'].*/\1/p" /etc/containerd/config.toml 2>/dev/null)
+	case $(cat "${root:-/var/lib/containerd}/io.containerd.grpc.v1.cri/containers/$2/status" 2>/dev/null) in
+	*'"Reason":"OOMKilled"'*) ;;
+	*'"ExitCode":137'*) killed_for_memory "$1" "@$(date -r "$3" +%s)" ;;
+	*) false ;;
+	esac
+}
+
 pod() {
 	manifest=/etc/kubernetes/manifests/$1.yaml
 	data=$manifest
@@ -48,9 +63,11 @@ pod() {
 		echo "run=$(readlink "$log")"
 		if grep -qsF "${container%.log}" /proc/[0-9]*/cgroup; then
 			echo "alive=yes"
-		elif [ -n "$(find "$manifest" "$data" -cnewer "$(readlink "$log")" 2>/dev/null)" ]; then
-			echo "outdated=yes"
+		else
+			[ -z "$(find "$manifest" "$data" -cnewer "$(readlink "$log")" 2>/dev/null)" ] || echo "outdated=yes"
+			if out_of_memory "$1" "${container%.log}" "$log"; then echo "oom=yes"; fi
 		fi
+		[ "$1" != etcd ] || grep -aF '"slow fdatasync"' "$log" | tail -n 50 | cut -c 1-400 | sed 's/^/stall=/'
 		echo "began=$(head -n 1 "$log" | cut -d ' ' -f 1)"
 		echo "ended=$(date -r "$log" +%s.%N)"
 		tail -c 524288 "$log" | quote 60
@@ -62,7 +79,14 @@ pod() {
 }
 
 unit() {
-	systemctl show --property LoadState,ActiveState,SubState "$1.service"
+	state=$(systemctl show --property LoadState,ActiveState,SubState,NRestarts "$1.service")
+	printf '%s\n' "$state"
+	case $state in *NRestarts=[1-9]*) # a busy daemon's own lines soon push these out of the tail below
+		journalctl --quiet --no-pager --output short-unix --since -1h _PID=1 UNIT="$1.service" 2>/dev/null |
+			grep -aE 'Main process exited|Failed with result|Scheduled restart' | tail -n 3 | sed 's/^/exit=/'
+		if killed_for_memory "$1" -1h; then echo "killed=yes"; fi
+		;;
+	esac
 	journalctl --quiet --no-pager --output short-unix --lines 600 --unit "$1.service" 2>/dev/null | quote 120
 }
 

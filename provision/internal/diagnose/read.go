@@ -67,12 +67,16 @@ type componentLog struct {
 	failed    bool   // systemd has given it up, or is about to restart it
 	runs      []*run // newest first
 	kubelet   line   // why the kubelet did not start the pod
+	exits     []line // systemd's last lines about the end of a unit's process
+	killed    bool   // the kernel has killed a process of that name for lack of memory
+	stalls    []Stall
 }
 
 // run is the life of one process.
 type run struct {
 	alive    bool
 	stopped  bool // on request
+	oom      bool // the kernel killed it for lack of memory
 	outdated bool // the manifest or etcd's data has changed since
 	began    time.Time
 	ended    time.Time
@@ -101,12 +105,6 @@ func parse(out string) report {
 		case "component":
 			l = &componentLog{component: Component(value)}
 			r.logs = append(r.logs, l)
-		case "installed", "LoadState":
-			l.installed = value != "not-found"
-		case "ActiveState":
-			l.active, l.failed = value == "active" || value == "reloading", l.failed || value == "failed"
-		case "SubState":
-			l.failed = l.failed || strings.HasPrefix(value, "auto-restart")
 		case "run":
 			last = &run{}
 			l.runs = append(l.runs, last)
@@ -114,12 +112,13 @@ func parse(out string) report {
 			last.alive = true
 		case "outdated":
 			last.outdated = true
+		case "oom":
+			// A killed etcd has nearly always written its data after its last line.
+			last.oom, last.outdated = true, last.outdated && l.component != Etcd
 		case "began":
 			last.began = containerLine(value).at
 		case "ended":
 			last.ended = unixTime(value)
-		case "kubelet":
-			l.kubelet, _ = journalLine(value)
 		case "listens":
 			if m := listener.FindStringSubmatch(value); m != nil {
 				pid, _ := strconv.Atoi(m[3])
@@ -127,9 +126,35 @@ func parse(out string) report {
 			}
 		case "now":
 			r.now = unixTime(value)
+		default:
+			l.set(key, value)
 		}
 	}
 	return r
+}
+
+// set takes a line about the component as a whole.
+func (l *componentLog) set(key, value string) {
+	switch key {
+	case "installed", "LoadState":
+		l.installed = value != "not-found"
+	case "ActiveState":
+		l.active, l.failed = value == "active" || value == "reloading", l.failed || value == "failed"
+	case "SubState":
+		l.failed = l.failed || strings.HasPrefix(value, "auto-restart")
+	case "kubelet":
+		l.kubelet, _ = journalLine(value)
+	case "killed":
+		l.killed = true
+	case "exit":
+		if exit, _ := journalLine(value); !exit.at.IsZero() {
+			l.exits = append(l.exits, exit)
+		}
+	case "stall":
+		if stall, valid := parseStall(value); valid {
+			l.stalls = append(l.stalls, stall)
+		}
+	}
 }
 
 // listener matches a line of ss: `LISTEN 0 4096 *:6443 *:* users:(("nginx",pid=7,fd=3))`.
@@ -192,13 +217,13 @@ func (l *componentLog) addJournalLine(s string) {
 
 // judge turns a component's log into a finding.
 func (r report) judge(l *componentLog) Finding {
-	f := Finding{Component: l.component, Installed: l.installed, Running: l.active}
+	f := Finding{Component: l.component, Installed: l.installed, Running: l.active, LastEnd: l.lastEnd(), Stalls: l.stalls}
 	if l.component.IsPod() {
 		f.Running = len(l.runs) > 0 && l.runs[0].alive
 	}
 	for _, run := range slices.Backward(l.runs) {
 		if !run.alive && !run.stopped {
-			kind, _ := classifyEnd(l.component, run.lines)
+			kind, _ := l.classify(run)
 			age := time.Duration(-1)
 			if !run.began.IsZero() {
 				age = r.now.Sub(run.began)
@@ -215,7 +240,7 @@ func (r report) judge(l *componentLog) Finding {
 		}
 	case crash != nil:
 		f.Crashing = true
-		f.Kind, words = classifyEnd(l.component, crash.lines)
+		f.Kind, words = l.classify(crash)
 	case l.failed:
 		f.Crashing, f.Kind = true, Unknown
 	case f.Running && len(l.runs) > 0:
@@ -245,7 +270,7 @@ func (r report) lastCrash(l *componentLog, running bool) *run {
 	if !l.component.IsPod() && !running && !young && !l.failed {
 		return nil // systemctl stop between two crashes
 	}
-	if _, fatal := fatalLines(runs[0].lines); l.component.IsPod() && young && !fatal {
+	if _, fatal := fatalLines(runs[0].lines); l.component.IsPod() && young && !fatal && !runs[0].oom {
 		return nil // an ordinary restart
 	}
 	return runs[0]

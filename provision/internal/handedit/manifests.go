@@ -35,6 +35,9 @@ func Signs() []string {
 	return paths
 }
 
+// ManifestOf is the Where of the findings in a static pod's manifest.
+func ManifestOf(component string) string { return "the manifest of " + component }
+
 // Manifests compares a master's manifests with those that it was last given. It leaves out the settings that the
 // inventory has now. Status has little time for runs of kubeadm, so unless thorough, it trusts the manifests that
 // were written together with their record.
@@ -150,7 +153,7 @@ func takeVariables(is *corev1.Pod, given corev1.Pod) (added []inventory.Arg) {
 
 func (e Edit) finding(component string, variables []inventory.Arg) []Finding {
 	section := strings.Join(Sections[component], ".")
-	f := Finding{Where: "the manifest of " + component, Field: "spec.kubeadm.clusterConfiguration." + section, Keep: map[string]any{}}
+	f := Finding{Where: ManifestOf(component), Field: "spec.kubeadm.clusterConfiguration." + section, Keep: map[string]any{}}
 	rest := Edit{Removed: e.Removed, Image: e.Image, Patch: e.Patch}
 	var args []inventory.Arg
 	for _, arg := range withoutSecrets(e.Args) {

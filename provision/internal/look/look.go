@@ -19,6 +19,8 @@ import (
 type Questions struct {
 	Paths, Files []string // to describe, and to read
 	Queries      [][]string
+	Last         [][]string // queries that follow all else
+	Holder       bool       // who holds the host's lock
 
 	mu sync.Mutex
 }

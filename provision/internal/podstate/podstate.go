@@ -143,3 +143,13 @@ func (v Verdict) Trouble() string {
 	}
 	return v.State
 }
+
+// LastEnd returns the container that has restarted last, and how its former process ended; nil if none has restarted.
+func LastEnd(p *corev1.Pod) (container string, end *corev1.ContainerStateTerminated) {
+	for _, s := range p.Status.ContainerStatuses {
+		if t := s.LastTerminationState.Terminated; t != nil && (end == nil || t.FinishedAt.After(end.FinishedAt.Time)) {
+			container, end = s.Name, t
+		}
+	}
+	return container, end
+}

@@ -1,7 +1,9 @@
+# shellcheck shell=sh
 # Container hosts share the kernel's boot ID; when their init began tells their boots apart.
 boot() {
-	both=$(cat /proc/sys/kernel/random/boot_id /proc/1/stat) || return 1
-	set -- ${both##*) }
-	echo "${both%%[!0-9a-f-]*}.${20}"
+	read -r boot_id </proc/sys/kernel/random/boot_id && read -r init_stat </proc/1/stat || return 1
+	# shellcheck disable=SC2086 # one argument for each field
+	set -- ${init_stat##*) }
+	echo "$boot_id.${20}"
 }
 

@@ -1,7 +1,10 @@
+# shellcheck shell=sh
 # What connecting wants to know. Always ends with 0.
 echo ha-install-probe
 echo "uid=$(id -u)"
-echo "boot=$(boot)"
+printf boot=
+boot || echo
+# shellcheck disable=SC2046 # one argument for each field
 set -- $(uname -rm)
 echo "kernel=$1"
 echo "arch=$2"

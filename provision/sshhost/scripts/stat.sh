@@ -3,6 +3,7 @@
 # for each that is there, a line "--", then "<SHA-256>  <path>" (or " *") for regular
 # files; every record ends with NUL. A missing path is told on standard error.
 # The directory $SUMS, if set, has the sums of large programs; with $KEEP_SUMS, new ones are added.
+# $only_programs_are_large spares a process if none of the files is a program.
 # It follows the functions of package sums.
 
 # learn hashes the program $1 and keeps the sum. It leaves out a file that has just changed: a
@@ -37,7 +38,14 @@ for f in "$@"; do
 done
 shift "$n"
 [ $# -gt 0 ] || exit 0
-stamps=$(stamp "$@") || stamps='' # a file has vanished, so the lines are out of step
+stamps='' may_be_large=yes
+if [ -n "${only_programs_are_large-}" ]; then
+	may_be_large=''
+	for f in "$@"; do
+		if [ -x "$f" ]; then may_be_large=yes; fi
+	done
+fi
+[ -z "$may_be_large" ] || stamps=$(stamp "$@") || stamps='' # a file has vanished, so the lines are out of step
 n=$# large='' newline=${IFS#??}
 for f in "$@"; do
 	now=${stamps%%"$newline"*} stamps=${stamps#*"$newline"}

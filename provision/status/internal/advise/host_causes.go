@@ -77,6 +77,9 @@ func (d hostDiagnosis) causes() []remedy.Cause {
 			sure = append(sure, cause)
 		}
 	}
+	if len(sure) == 0 {
+		sure = d.changedFileCauses()
+	}
 	if len(sure) > 0 {
 		return sure
 	}
@@ -292,6 +295,8 @@ func (d hostDiagnosis) remedy(cause remedy.Cause, f diagnose.Finding) remedy.Cau
 			Noting("Preflight names anything else that turns swap on at the next boot.")
 	case diagnose.MissingImage, diagnose.MissingProgram:
 		return cause.FixedBy(remedy.Apply).Noting("If a manifest names a wrong image, correct the manifest instead.")
+	case diagnose.OutOfMemory:
+		return d.outOfMemory(cause, f.Component)
 	case diagnose.BadConfig:
 		return d.reconfigure(cause, f)
 	}

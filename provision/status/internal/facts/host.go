@@ -14,6 +14,7 @@ import (
 	"github.com/ha-install/ha-install/provision/internal/diagnose"
 	"github.com/ha-install/ha-install/provision/internal/gatekeeper"
 	"github.com/ha-install/ha-install/provision/internal/handedit"
+	"github.com/ha-install/ha-install/provision/preflight"
 	"github.com/ha-install/ha-install/provision/schedule"
 	"github.com/ha-install/ha-install/provision/status/internal/certfiles"
 	"github.com/ha-install/ha-install/provision/units"
@@ -79,7 +80,12 @@ type HostDetails struct {
 	DamagedForKubelet []string
 	NodeFacts         NodeFacts
 	NodeIPIsSet       bool // its kubelet has a flag with its internal address
-	Logs              Logs // read only if the host has symptoms
+	Memory            Memory
+	MemoryLimits      map[string]int64 // in bytes, of the static pods that have one
+	Restarts          []Restart        // of the last hour, planned ones included
+	BootFaults        []preflight.BootFault
+	Operations        []Span // as the journals of a master have them
+	Logs              Logs   // read only if the host has symptoms, or restarts to explain
 
 	MovedAside      []MovedAside
 	Defragmentation *Renewal // the other job of that timer; nil unless the inventory asks for it

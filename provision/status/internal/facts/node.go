@@ -17,6 +17,7 @@ const ControlPlaneRole = "node-role.kubernetes.io/control-plane"
 // NodeFacts is what a Node says beyond being ready.
 type NodeFacts struct {
 	LacksRole, LacksTaint, LacksNetwork, Cordoned bool
+	ReportsFault                                  bool // its kubelet itself says that it is not ready
 	MissedRestore                                 bool
 	OtherAddress                                  string // its internal address, if that is not the inventory's
 }

@@ -34,21 +34,35 @@ func (c *evaluation) declaration() {
 	if c.st.LacksKubeProxy {
 		c.warn("%s", kubeProxyDeleted)
 	}
+	c.ChangedFiles = map[string][]declared.Gap{}
 	hosts := map[string][]string{} // by text
 	for _, h := range c.st.Hosts {
 		if h.SSH != facts.OK || c.st.OutOfService(h.Name) || len(c.st.Running) > 0 {
 			continue
 		}
 		for _, g := range Certain(h.Gaps, c.st.Found) {
-			if !c.keepsMastersOut(g) {
+			switch {
+			case c.keepsMastersOut(g):
+			case c.st.Explains(h, g):
+				c.problem("%s: %s", h.Name, g.Text)
+				c.ChangedFiles[h.Name] = append(c.ChangedFiles[h.Name], g)
+			case !g.Dormant:
 				hosts[g.String()] = append(hosts[g.String()], h.Name)
 			}
+		}
+		for _, f := range h.BootFaults {
+			hosts[f.String()] = append(hosts[f.String()], h.Name)
 		}
 		for _, text := range c.undoneByUpgrade(h.Edits) {
 			hosts[text] = append(hosts[text], h.Name)
 		}
 	}
 	c.Warnings = append(c.Warnings, c.undoneByUpgrade(c.st.Edits)...)
+	c.warnOfHosts(hosts)
+}
+
+// warnOfHosts takes the names of hosts by the text of their warning. Many hosts share one line.
+func (c *evaluation) warnOfHosts(hosts map[string][]string) {
 	for _, text := range slices.Sorted(maps.Keys(hosts)) {
 		names := hosts[text]
 		if len(names) > facts.FewHosts {

@@ -3,6 +3,7 @@ package judge
 import (
 	"fmt"
 
+	"github.com/ha-install/ha-install/provision/internal/declared"
 	"github.com/ha-install/ha-install/provision/quorum"
 	"github.com/ha-install/ha-install/provision/status/internal/facts"
 )
@@ -19,7 +20,8 @@ type Verdict struct {
 
 	Expiring       []facts.Host // whose first certificate is a problem
 	LocalFaults    []SharedFault
-	RenewalTrouble map[string]string // by host
+	ChangedFiles   map[string][]declared.Gap // that explain a failing component, by host
+	RenewalTrouble map[string]string         // by host
 }
 
 // evaluation collects the verdict.

@@ -58,6 +58,7 @@ func Cluster(st *facts.Cluster) Verdict {
 	if st.Plugin != nil {
 		c.problem("%s", st.Plugin.Text)
 	}
+	c.restarts()
 	c.declaration()
 	c.backups()
 	c.renewals()

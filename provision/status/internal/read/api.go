@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"maps"
 	"slices"
 	"sync"
 
@@ -17,6 +16,7 @@ import (
 	"github.com/ha-install/ha-install/provision/internal/gatekeeper"
 	"github.com/ha-install/ha-install/provision/internal/handedit"
 	"github.com/ha-install/ha-install/provision/internal/parallel"
+	"github.com/ha-install/ha-install/provision/internal/podstate"
 	"github.com/ha-install/ha-install/provision/kube"
 	"github.com/ha-install/ha-install/provision/netpolicy"
 	"github.com/ha-install/ha-install/provision/node"
@@ -29,7 +29,7 @@ import (
 type apiState struct {
 	client    *kube.Client // that answered; nil if none did
 	nodes     []corev1.Node
-	pods      map[string]map[string]string
+	static    []corev1.Pod
 	leaders   []kube.Leader
 	leaderErr error
 	firewalls map[string]*corev1.Pod // by node
@@ -59,7 +59,12 @@ func queryAPIServer(ctx context.Context, client *kube.Client) (apiState, error) 
 	wg.Go(func() { a.dns, a.dnsErr = clusterdns.Find(ctx, client) })
 	wg.Go(func() { a.firewalls, firewallsErr = client.PodsByNode(ctx, netpolicy.Labels()) })
 	wg.Go(func() { a.proxies, proxiesErr = client.PodsByNode(ctx, podnetwork.ProxyLabels()) })
-	wg.Go(func() { a.pods, podsErr = client.StaticPods(ctx) })
+	wg.Go(func() {
+		var list *corev1.PodList
+		if list, podsErr = client.CoreV1().Pods(metav1.NamespaceSystem).List(ctx, metav1.ListOptions{LabelSelector: "tier=control-plane"}); podsErr == nil {
+			a.static = list.Items
+		}
+	})
 	wg.Go(func() {
 		var list *corev1.NodeList
 		if list, nodesErr = client.CoreV1().Nodes().List(ctx, metav1.ListOptions{}); nodesErr == nil {
@@ -90,13 +95,13 @@ func (a apiState) fill(st *facts.Cluster, plugin inventory.CNIPlugin) {
 	}
 	for i := range st.Hosts {
 		h := &st.Hosts[i]
-		for _, n := range a.nodes {
-			if n.Name == h.Name {
-				h.Node, h.Version = kube.NodeState(&n), n.Status.NodeInfo.KubeletVersion
-				if plugin == inventory.CNINone && kube.LacksNetwork(&n) {
+		for j := range a.nodes {
+			if n := &a.nodes[j]; n.Name == h.Name {
+				h.Node, h.Version = kube.NodeState(n), n.Status.NodeInfo.KubeletVersion
+				if plugin == inventory.CNINone && kube.LacksNetwork(n) {
 					h.Node = "not ready: it lacks a pod network, which you must install: spec.network.cni.plugin is none"
 				}
-				h.Pods = maps.Clone(a.pods[n.Name])
+				h.Pods = a.staticPodsOn(n.Name)
 			}
 		}
 		if h.SSH != facts.OK || h.Node != facts.NodeReady { // report the node's problem, not its effect on pods
@@ -112,6 +117,19 @@ func (a apiState) fill(st *facts.Cluster, plugin inventory.CNIPlugin) {
 			h.KubeProxy = cmp.Or(kube.PodTrouble(p), facts.OK)
 		}
 	}
+}
+
+// staticPodsOn returns their states by component, or nil.
+func (a apiState) staticPodsOn(node string) (states map[string]string) {
+	for i := range a.static {
+		if p := &a.static[i]; p.Spec.NodeName == node {
+			if states == nil {
+				states = map[string]string{}
+			}
+			states[p.Labels["component"]] = podstate.Of(p).State
+		}
+	}
+	return states
 }
 
 // APIServerStatus checks a master's API server and, if it is ready, sends its client to ready.

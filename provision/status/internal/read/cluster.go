@@ -30,26 +30,13 @@ func Cluster(ctx context.Context, s *session.Session, began time.Time) facts.Clu
 	defer enough()
 	asked, cancel := context.WithDeadline(ctx, s.RoundDeadline(began, s.ScaleTimeout(timing.StatusHostBudget)))
 	defer cancel()
-	var wg, apis sync.WaitGroup
+	var wg sync.WaitGroup
 	wg.Go(func() {
 		st.Quorum = s.Etcd.ProbeSettled(looking, etcd.Options{ReadOnly: true, Disk: true, Inputs: true})
 	})
-	ready := make(chan *kube.Client, len(st.Hosts))
 	probes, configs := newMasterProbes(s.Cluster), &handedit.Configs{Cluster: s.Cluster}
-	for i, ih := range s.Cluster.Spec.Hosts {
-		st.Hosts[i] = facts.Host{Name: ih.Name, Role: ih.Role, Zone: ih.Zone, Balances: s.Cluster.Balances(ih), SSH: facts.OK}
-		st.Hosts[i].LocalBalancer, st.Hosts[i].Address = s.Cluster.HasLocalBalancer(ih), ih.IP().String()
-		checks := &hostChecks{session: s, ih: ih, st: &st.Hosts[i], logs: logs, configs: configs}
-		wg.Go(func() { checks.run(asked, probes) })
-		if ih.Role == inventory.RoleControlPlane {
-			apis.Go(func() {
-				if st.Hosts[i].APIServer = APIServerStatus(asked, s, ih, ready); st.Hosts[i].APIServer != facts.OK {
-					logs.request(ih)
-				}
-			})
-		}
-	}
-	wg.Go(func() { apis.Wait(); close(ready) })
+	ready := askHosts(asked, &wg, st.Hosts, probes, &round{s, logs, configs, &looks{patience: s.ScaleTimeout(lookPatience)}})
+	restarts := &podRestarts{byNode: map[string][]facts.Restart{}}
 	var known apiState
 	var reading gatekeeper.Reading
 	wg.Go(func() {
@@ -60,20 +47,50 @@ func Cluster(ctx context.Context, s *session.Session, began time.Time) facts.Clu
 			wg.Go(func() { reading.API, _ = gatekeeper.ReadAPI(looking, known.client) }) // the hosts' files stand in
 			wg.Go(func() { st.Edits = editedConfigMaps(looking, known.client, configs) })
 			wg.Go(func() { st.LacksKubeProxy = known.lacksKubeProxy(looking, s.Cluster.Spec.Network.CNI) })
-			wg.Go(func() { st.Plugin = checkPlugin(looking, s.Cluster, known.client) })
+			wg.Go(func() { st.Plugin = checkPlugin(looking, s.Cluster, known.client, restarts) })
 		}
 		st.DNS = dnsStatus(looking, s, known)
 	})
 	wg.Go(func() { st.Endpoint = endpointStatus(asked, s, probes) })
 	wg.Wait()
 	known.addTo(asked, s, &st)
-	logs.finish(&st)
 	if distance := timing.LinkOf(ctx).Distance(); distance >= timing.SlowLink {
 		st.LinkRoundTrip = units.Seconds(distance.Round(time.Millisecond))
 	}
 	st.Found, st.Running = find(&st, s.Cluster, reading), runningOperations(st.Hosts)
 	st.Cordons = findCordons(s.Cluster, st.Found, known.nodes)
+	restarts.addTo(&st, known)
+	logs.finish(&st)
 	return st
+}
+
+// askHosts starts the checks of each host. It returns the API servers as they turn out to be ready.
+func askHosts(ctx context.Context, wg *sync.WaitGroup, hosts []facts.Host, probes *masterProbes, r *round) <-chan *kube.Client {
+	c := r.session.Cluster
+	ready := make(chan *kube.Client, len(hosts))
+	var apis sync.WaitGroup
+	for i, ih := range c.Spec.Hosts {
+		h := &hosts[i]
+		*h = facts.Host{Name: ih.Name, Role: ih.Role, Zone: ih.Zone, Balances: c.Balances(ih), LocalBalancer: c.HasLocalBalancer(ih), SSH: facts.OK}
+		h.Address = ih.IP().String()
+		api := func(context.Context) {}
+		if ih.Role == inventory.RoleControlPlane {
+			apis.Add(1)
+			api = func(ctx context.Context) {
+				defer apis.Done()
+				if h.APIServer = APIServerStatus(ctx, r.session, ih, ready); h.APIServer != facts.OK {
+					r.logs.request(ih)
+				}
+			}
+		}
+		checks := &hostChecks{round: r, ih: ih, st: h}
+		wg.Go(func() { checks.run(ctx, probes, api) })
+	}
+	wg.Go(func() {
+		apis.Wait()
+		close(ready)
+	})
+	return ready
 }
 
 // patience is the user's timeout as a multiple of the default for that many hosts.

@@ -27,14 +27,19 @@ import (
 )
 
 // HostProbeScript gathers a host's status data in one round trip. Its arguments are
-// "disk=DIRECTORY", "etcd=MANIFEST" and "cert=FILE" (PEM or kubeconfig), without spaces.
+// "disk=DIRECTORY", "etcd=MANIFEST", "journals=DIRECTORY" and "cert=FILE" (PEM or kubeconfig), without spaces.
 // Private keys never leave the host. One process handles all arguments of a kind, because
-// process startup dominates on a busy host. The two timestamps bracket the script's run
-// time.
+// process startup dominates on a busy host.
 const HostProbeScript = `LC_ALL=C
 export LC_ALL
-echo "clock_begin=$(date +%s.%N)"
-cat /proc/sys/kernel/random/boot_id /proc/1/stat | { read -r boot && read -r init && echo "boot=$boot" && echo "init=$init"; }
+date +clock_begin=%s.%N
+read -r boot </proc/sys/kernel/random/boot_id && read -r init </proc/1/stat && echo "boot=$boot" && echo "init=$init"
+while read -r key value rest; do
+	case $key in
+	MemTotal:) total=$value ;;
+	MemAvailable:) echo "memory=$total $value" && break ;;
+	esac
+done </proc/meminfo
 read -r up rest </proc/uptime && echo "uptime=$up"
 certs=
 disks=
@@ -51,6 +56,9 @@ for arg; do
 			break
 		done
 		;;
+	journals=*)
+		stat -c 'journal=%Y %n' -- "$path"/*.jsonl 2>/dev/null
+		;;
 	cert=*)
 		certs="$certs $path"
 		[ -s "$path" ] || echo "cert=$path" # awk skips an empty file
@@ -65,14 +73,20 @@ done
 on { print }
 /^-----END CERTIFICATE-----/ { on = 0 }
 $1 == "client-certificate-data:" { print "data=" $2 }' $certs
-echo "clock_end=$(date +%s.%N)"
+exit 0
 `
+
+// lastStamp ends the time that a host has spent on a look, which HostProbeScript begins. Only the rest is uncertain.
+var lastStamp = []string{"date", "+clock_end=%s.%N"}
 
 // HostProbe is the result of probing a host's clock, disks and certificates.
 type HostProbe struct {
 	DamagedForKubelet []string
 	bootID            string
 	uptime            time.Duration
+	kernelBooted      time.Time // by the host's clock; in a container, long before its init
+	memory            facts.Memory
+	operations        []facts.Span  // To is by the host's clock
 	offset            time.Duration // host clock minus local clock
 	offsetUncertainty time.Duration // uncertainty of offset, from the round trip
 	etcdEmpty         bool          // the host has an etcd manifest but no data
@@ -93,12 +107,31 @@ var ExpiryFiles = []string{
 
 // ProbeHost runs HostProbeScript with the certificates of the host's role. probeNode knows more disks.
 func ProbeHost(ctx context.Context, h host.Reader, role inventory.Role) (HostProbe, error) {
+	return probeHostSince(ctx, h, role, time.Now())
+}
+
+// probeHostSince takes answers that were asked for at the time sent, or later.
+func probeHostSince(ctx context.Context, h host.Reader, role inventory.Role, sent time.Time) (HostProbe, error) {
+	out, err := h.Query(ctx, hostProbeQuery(role)...)
+	if err != nil {
+		return HostProbe{}, err
+	}
+	end, err := h.Query(ctx, lastStamp...)
+	if err != nil {
+		return HostProbe{}, err
+	}
+	p, err := parseHostProbe(slices.Concat(out, end), sent, time.Now())
+	p.takeKubeletFiles(role)
+	return p, err
+}
+
+func hostProbeQuery(role inventory.Role) []string {
 	argv := []string{"sh", "-c", HostProbeScript, "ha-install-glance"}
 	switch role {
 	case inventory.RoleLoadBalancer:
 		argv = append(argv, "disk=/")
 	case inventory.RoleControlPlane:
-		argv = append(argv, "etcd="+layout.EtcdManifest)
+		argv = append(argv, "etcd="+layout.EtcdManifest, "journals="+host.JournalDir)
 		for _, file := range ExpiryFiles {
 			argv = append(argv, "cert="+file)
 		}
@@ -108,14 +141,7 @@ func ProbeHost(ctx context.Context, h host.Reader, role inventory.Role) (HostPro
 	for _, file := range kubeletFiles[role] {
 		argv = append(argv, "cert="+file)
 	}
-	sent := time.Now()
-	out, err := h.Query(ctx, argv...)
-	if err != nil {
-		return HostProbe{}, err
-	}
-	p, err := parseHostProbe(out, sent, time.Now())
-	p.takeKubeletFiles(role)
-	return p, err
+	return argv
 }
 
 // kubeletFiles must parse for a kubelet to start. Their expiry and their issuer do not matter to it.
@@ -167,6 +193,11 @@ func parseHostProbe(out []byte, sent, received time.Time) (HostProbe, error) {
 			p.etcdEmpty = true
 		case key == "disk":
 			err = p.parseDisk(value)
+		case key == "memory":
+			_, err = fmt.Sscan(value, &p.memory.Total, &p.memory.Available)
+			p.memory = facts.Memory{Total: p.memory.Total << 10, Available: p.memory.Available << 10}
+		case key == "journal":
+			p.parseJournal(value)
 		}
 		if err != nil {
 			return p, fmt.Errorf("unexpected host output %.80q: %w", text, err)
@@ -175,24 +206,30 @@ func parseHostProbe(out []byte, sent, received time.Time) (HostProbe, error) {
 	if begin.IsZero() || end.IsZero() {
 		return p, fmt.Errorf("the host's output has no timestamps")
 	}
+	p.finish(sent, begin, end, received, began)
+	return p, nil
+}
+
+// finish derives what takes several lines. began is the start of init, after the kernel's boot.
+func (p *HostProbe) finish(sent, begin, end, received time.Time, began time.Duration) {
 	// NTP's offset calculation from four timestamps.
 	p.offset = (begin.Sub(sent) + end.Sub(received)) / 2
 	p.offsetUncertainty = max((received.Sub(sent)-end.Sub(begin))/2, 0)
 	// Container hosts share the kernel's boot ID and uptime, so the start time of init
 	// distinguishes their boots.
 	p.bootID += "." + strconv.FormatInt(int64(began/procTick), 10)
+	p.kernelBooted = begin.Add(-p.uptime)
 	p.uptime -= began
 	delete(p.PEM, "")
 	rows, _ := pki.Expiry(p.PEM) // damageOn reports a file without a certificate
 	for _, c := range rows {
 		p.Certificates = append(p.Certificates, facts.Expiry{File: c.File, Subject: c.Subject, NotAfter: c.NotAfter})
 	}
-	return p, nil
 }
 
 var hostProbeKeys = map[string]bool{
 	"init": true, "clock_begin": true, "clock_end": true, "boot": true, "uptime": true,
-	"cert": true, "data": true, "disk": true, "etcd": true,
+	"cert": true, "data": true, "disk": true, "etcd": true, "memory": true, "journal": true,
 }
 
 // procTick is the unit of times in /proc (USER_HZ).
@@ -214,6 +251,16 @@ func parseStamp(s string) (time.Time, error) {
 		return time.Time{}, err
 	}
 	return time.UnixMicro(int64(f * 1e6)), nil
+}
+
+// parseJournal reads "MTIME PATH". An operation's name begins with its start, and its last line is written at its end.
+func (p *HostProbe) parseJournal(s string) {
+	written, file, _ := strings.Cut(s, " ")
+	start, _, _ := strings.Cut(path.Base(file), "-")
+	from, badName := time.Parse("20060102t150405z", start)
+	if to, err := parseStamp(written); badName == nil && err == nil { // somebody else's file is no operation
+		p.operations = append(p.operations, facts.Span{From: from, To: to})
+	}
 }
 
 // parseDisk reads "TOTAL FREE PATH", in KiB.

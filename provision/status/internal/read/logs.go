@@ -48,10 +48,12 @@ func (r *logReader) finish(st *facts.Cluster) {
 			r.request(ih)
 		}
 	}
+	r.requestReasons(st)
 	r.reads.Wait()
 	for i := range st.Hosts {
 		if logs := r.hosts[st.Hosts[i].Name]; logs != nil {
 			st.Hosts[i].Logs = *logs
+			confirmUnitRestarts(&st.Hosts[i])
 		}
 	}
 }

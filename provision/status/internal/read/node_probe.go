@@ -15,15 +15,13 @@ import (
 	"github.com/ha-install/ha-install/provision/units"
 )
 
-// NodeProbeScript prints the state of containerd, and of the file systems on which the kubelet,
-// containerd and etcd keep data.
+// NodeProbeScript prints the state of the file systems on which the kubelet, containerd and etcd keep data.
 //
 //go:embed node_probe.sh
 var NodeProbeScript string
 
 // nodeProbe is what NodeProbeScript found.
 type nodeProbe struct {
-	containerd string // as in facts.Host
 	disks      []facts.Disk
 	movedAside []facts.MovedAside
 }
@@ -39,15 +37,10 @@ func probeNode(ctx context.Context, h host.Reader) (nodeProbe, error) {
 // parseNodeProbe lists each file system once, under its first directory. etcd's is always listed.
 func parseNodeProbe(out string) (nodeProbe, error) {
 	var p nodeProbe
-	var installed, active bool
 	var readOnly []string
 	listed := map[string]bool{}
 	for line := range strings.Lines(out) {
 		switch key, value, _ := strings.Cut(strings.TrimSuffix(line, "\n"), "="); key {
-		case "LoadState":
-			installed = value != "not-found"
-		case "ActiveState":
-			active = value == "active" || value == "reloading"
 		case "readonly":
 			readOnly = append(readOnly, value)
 		case "aside":
@@ -65,13 +58,8 @@ func parseNodeProbe(out string) (nodeProbe, error) {
 			}
 		}
 	}
-	switch {
-	case len(p.disks) == 0:
+	if len(p.disks) == 0 {
 		return p, errors.New("the host lists no file system")
-	case active:
-		p.containerd = facts.OK
-	case installed:
-		p.containerd = facts.NotActive
 	}
 	return p, nil
 }

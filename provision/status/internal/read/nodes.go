@@ -47,6 +47,7 @@ func compareNodes(st *facts.Cluster, c *inventory.Cluster, nodes []corev1.Node) 
 			LacksRole:     ih.Role == inventory.RoleControlPlane && !kube.IsControlPlane(n),
 			LacksTaint:    wantsControlPlaneTaint(c, ih) && !slices.ContainsFunc(n.Spec.Taints, func(t corev1.Taint) bool { return t.Key == facts.ControlPlaneRole }),
 			LacksNetwork:  kube.LacksNetwork(n) && c.Spec.Network.CNI.Managed(),
+			ReportsFault:  slices.ContainsFunc(n.Status.Conditions, saysNotReady),
 			Cordoned:      n.Spec.Unschedulable,
 			MissedRestore: node.MissedRestore(n),
 		}
@@ -54,6 +55,11 @@ func compareNodes(st *facts.Cluster, c *inventory.Cluster, nodes []corev1.Node) 
 			h.NodeFacts.OtherAddress = otherAddress(n, ih)
 		}
 	}
+}
+
+// saysNotReady is false for the status Unknown, which a Node gets when its kubelet is not heard.
+func saysNotReady(c corev1.NodeCondition) bool {
+	return c.Type == corev1.NodeReady && c.Status == corev1.ConditionFalse
 }
 
 // otherAddress returns the Node's internal address, unless that is the host's. It shows a move only if the kubelet

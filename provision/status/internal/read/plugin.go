@@ -29,16 +29,22 @@ func withNetwork(c *inventory.Cluster) []inventory.Addon {
 
 // checkPlugin returns what is wrong with the agents of a pod network's chart, or nil. Lookups do not show
 // that: running pods work on without an agent, but no new pod starts.
-func checkPlugin(ctx context.Context, c *inventory.Cluster, client *kube.Client) *remedy.Cause {
+func checkPlugin(ctx context.Context, c *inventory.Cluster, client *kube.Client, restarts *podRestarts) *remedy.Cause {
 	plugin := netplugin.Of(c)
 	t := plugin.Traits()
 	if t.Release == "" {
-		return cmp.Or(checkFamilies(ctx, c, client), checkFlannel(ctx, c, client))
+		return cmp.Or(checkFamilies(ctx, c, client), checkFlannel(ctx, c, client, restarts))
 	}
 	var unready, unread error
 	var asked sync.WaitGroup
 	asked.Go(func() { unready = plugin.SetUp(ctx, client, inventory.HostNames(c.Nodes())) })
 	asked.Go(func() { _, unread = client.Daemons(ctx, t.Agent.Namespace, t.Agent.Name) })
+	asked.Go(func() {
+		agents, _ := client.PodsByNode(ctx, map[string]string{"k8s-app": t.Agent.Name}) // the other requests report an API that fails
+		for _, p := range agents {
+			restarts.add(t.Name, p)
+		}
+	})
 	running, err := podnetwork.ReadRunning(ctx, client)
 	asked.Wait()
 	cause := func(text string) remedy.Cause {
@@ -69,7 +75,7 @@ func checkFamilies(ctx context.Context, c *inventory.Cluster, client *kube.Clien
 }
 
 // checkFlannel asks its pods, because lookups pass through the routes that a dead one has left.
-func checkFlannel(ctx context.Context, c *inventory.Cluster, client *kube.Client) *remedy.Cause {
+func checkFlannel(ctx context.Context, c *inventory.Cluster, client *kube.Client, restarts *podRestarts) *remedy.Cause {
 	if c.Spec.Network.CNI.Plugin != inventory.CNIFlannel {
 		return nil
 	}
@@ -80,6 +86,9 @@ func checkFlannel(ctx context.Context, c *inventory.Cluster, client *kube.Client
 	pods, err := client.CoreV1().Pods(agent.Namespace).List(ctx, metav1.ListOptions{})
 	if err != nil {
 		return new(cause("flannel was not checked: " + facts.StatusText(err)).NeedingTime())
+	}
+	for i := range pods.Items {
+		restarts.add("flannel", &pods.Items[i])
 	}
 	for _, p := range pods.Items {
 		if v := podstate.Of(&p); v.Obstacle != podstate.None && p.DeletionTimestamp == nil {

@@ -58,7 +58,7 @@ func FuzzHostProbe(f *testing.F) {
 }
 
 func TestEachFileSystemIsListedOnce(t *testing.T) {
-	p, err := parseNodeProbe("LoadState=loaded\nActiveState=failed\nreadonly=/my data\n" +
+	p, err := parseNodeProbe("readonly=/my data\n" +
 		"disk=a1 4096 100 50 10 5 /\ndisk=a1 4096 100 50 10 5 /var/lib/etcd\ndisk=a1 4096 100 49 10 5 /var/lib/kubelet\n" +
 		"disk=0 4096 200 2 0 0 /var/lib/containerd\ndisk=0 1024 300 300 10 0 /my data\n")
 	want := []facts.Disk{
@@ -67,8 +67,8 @@ func TestEachFileSystemIsListedOnce(t *testing.T) {
 		{Path: "/var/lib/containerd", TotalBytes: 819200, FreeBytes: 8192, Used: 0.99},
 		{Path: "/my data", TotalBytes: 307200, FreeBytes: 307200, InodesUsed: 1, ReadOnly: true},
 	}
-	if diff := cmp.Diff(want, p.disks); err != nil || diff != "" || p.containerd != facts.NotActive {
-		t.Errorf("%v, containerd %q, disks (-want +got):\n%s", err, p.containerd, diff)
+	if diff := cmp.Diff(want, p.disks); err != nil || diff != "" {
+		t.Errorf("%v, disks (-want +got):\n%s", err, diff)
 	}
 	for _, bad := range []string{"", "disk=a1 4096 /\n"} {
 		if _, err := parseNodeProbe(bad); err == nil {

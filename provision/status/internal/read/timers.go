@@ -12,6 +12,7 @@ import (
 	"github.com/ha-install/ha-install/provision/certs"
 	"github.com/ha-install/ha-install/provision/host"
 	"github.com/ha-install/ha-install/provision/internal/hostio"
+	"github.com/ha-install/ha-install/provision/internal/look"
 	"github.com/ha-install/ha-install/provision/pki"
 	"github.com/ha-install/ha-install/provision/schedule"
 	"github.com/ha-install/ha-install/provision/status/internal/facts"
@@ -22,6 +23,19 @@ const (
 	timerMissing  = "missing"
 	timerOutdated = "not set up for that"
 )
+
+func (c *hostChecks) noteRenewal(ctx context.Context, q *look.Questions) {
+	if c.session.Cluster.Spec.Certificates.AutoRenew {
+		q.Files = append(q.Files, certs.KubeletServer)
+	}
+	if templates.NeedsRenewalTimer(c.session.Cluster) && c.ih.Role == inventory.RoleControlPlane {
+		_, _ = readRenewalStatus(ctx, q)
+	}
+}
+
+func readRenewalStatus(ctx context.Context, h host.Reader) (*facts.Schedule, error) {
+	return readTimerStatus(ctx, h, templates.RenewalConfigPath, templates.RenewalStatePath, templates.RenewalTimer, templates.RenewalService)
+}
 
 // renewal reads what shows whether a node's certificates will be renewed in time, and its etcd member defragmented.
 func (c *hostChecks) renewal(ctx context.Context, h host.Reader) {
@@ -39,7 +53,7 @@ func (c *hostChecks) renewal(ctx context.Context, h host.Reader) {
 		return
 	}
 	c.check("its renewal timer", func() error {
-		s, err := readTimerStatus(ctx, h, templates.RenewalConfigPath, templates.RenewalStatePath, templates.RenewalTimer, templates.RenewalService)
+		s, err := readRenewalStatus(ctx, h)
 		if err != nil {
 			return err
 		}
