@@ -42,7 +42,7 @@ func checkPlugin(ctx context.Context, c *inventory.Cluster, client *kube.Client,
 	asked.Go(func() {
 		agents, _ := client.PodsByNode(ctx, map[string]string{"k8s-app": t.Agent.Name}) // the other requests report an API that fails
 		for _, p := range agents {
-			restarts.add(t.Name, p)
+			restarts.note(t.Name, p)
 		}
 	})
 	running, err := podnetwork.ReadRunning(ctx, client)
@@ -88,7 +88,7 @@ func checkFlannel(ctx context.Context, c *inventory.Cluster, client *kube.Client
 		return new(cause("flannel was not checked: " + facts.StatusText(err)).NeedingTime())
 	}
 	for i := range pods.Items {
-		restarts.add("flannel", &pods.Items[i])
+		restarts.note("flannel", &pods.Items[i])
 	}
 	for _, p := range pods.Items {
 		if v := podstate.Of(&p); v.Obstacle != podstate.None && p.DeletionTimestamp == nil {

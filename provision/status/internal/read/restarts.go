@@ -18,7 +18,7 @@ type podRestarts struct {
 	byNode map[string][]facts.Restart // At is by the node's clock
 }
 
-func (r *podRestarts) add(component string, p *corev1.Pod) {
+func (r *podRestarts) note(component string, p *corev1.Pod) {
 	container, end := podstate.LastEnd(p)
 	if end == nil {
 		return
@@ -44,7 +44,7 @@ func memoryLimit(spec corev1.PodSpec, container string) int64 {
 func (r *podRestarts) addTo(st *facts.Cluster, a apiState) {
 	for i, p := range a.static {
 		if component := p.Labels["component"]; diagnose.Component(component).IsPod() && p.Name == component+"-"+p.Spec.NodeName {
-			r.add(component, &a.static[i])
+			r.note(component, &a.static[i])
 		}
 	}
 	daemons := map[string]map[string]*corev1.Pod{kube.KubeProxy: a.proxies, "the network policy pod": a.firewalls}
@@ -53,7 +53,7 @@ func (r *podRestarts) addTo(st *facts.Cluster, a apiState) {
 	}
 	for component, pods := range daemons {
 		for _, p := range pods {
-			r.add(component, p)
+			r.note(component, p)
 		}
 	}
 	for i := range st.Hosts {
