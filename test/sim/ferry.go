@@ -24,7 +24,7 @@ const (
 	// Ballast is a file that a test puts on a master. Its member's snapshots then hold the file's content as one more value.
 	Ballast = "/sim/ballast"
 	// KeptDir holds the backups before a change.
-	KeptDir = "/var/lib/ha-install/kept"
+	KeptDir = "/var/lib/ha-install/before-change"
 	// streamPiece is the number of bytes between two points at which a snapshot's transfer can be cut.
 	streamPiece = 256 << 10
 )

@@ -20,7 +20,7 @@ import (
 )
 
 // KeptDir holds the backups before a change, in one directory for each cluster.
-const KeptDir = layout.StateDir + "/kept"
+const KeptDir = layout.StateDir + "/before-change"
 
 const scheme = string(inventory.CopyMasters) + "://"
 
