@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"sync"
 
 	"github.com/ha-install/ha-install/inventory"
 	"github.com/ha-install/ha-install/provision/failure"
@@ -32,8 +33,24 @@ func (rc *recovery) unconfirmedLost() []string {
 	return slices.DeleteFunc(inventory.HostNames(rc.unreachableHosts()), func(name string) bool { return slices.Contains(said, name) })
 }
 
+// probeLost returns the check that no unreachable host responds. With --lost, its probes begin at once and run
+// beside the other questions, because a dead host takes their whole timeout while the API is down. stop ends them.
+func (rc *recovery) probeLost(ctx context.Context) (requireDead func() error, stop func()) {
+	ctx, cancel := context.WithCancel(ctx)
+	away := rc.unreachableHosts()
+	requireDead = sync.OnceValue(func() error { return liveness.RequireDead(ctx, rc.Session, away) })
+	var early sync.WaitGroup
+	if len(rc.Lost) > 0 {
+		early.Go(func() { _ = requireDead() }) // its caller gets the same result
+	}
+	return requireDead, func() {
+		cancel()
+		early.Wait()
+	}
+}
+
 // checkLost rejects --lost hosts that are unknown or still respond.
-func (rc *recovery) checkLost(ctx context.Context) error {
+func (rc *recovery) checkLost(requireDead func() error) error {
 	for _, name := range rc.Lost {
 		ih, there := rc.fullInventory.HostByName(name)
 		_, here := rc.Cluster.HostByName(name)
@@ -55,7 +72,7 @@ func (rc *recovery) checkLost(ctx context.Context) error {
 	if !rc.excludesUnreachable() {
 		return nil
 	}
-	return liveness.RequireDead(ctx, rc.Session, rc.unreachableHosts())
+	return requireDead()
 }
 
 // checkApproved requires --lost to name every unreachable host, and the way to be the approved

@@ -82,6 +82,8 @@ func (rc *recovery) begin(ctx context.Context) error {
 
 // assess probes every member and data directory, and chooses the way.
 func (rc *recovery) assess(ctx context.Context) (err error) {
+	requireDead, stop := rc.probeLost(ctx)
+	defer stop()
 	if rc.seen, err = rc.ReadMasters(ctx); err != nil {
 		return err
 	}
@@ -117,7 +119,7 @@ func (rc *recovery) assess(ctx context.Context) (err error) {
 	if err := rc.chooseWay(ctx, chosen); err != nil {
 		return err
 	}
-	return rc.checkLost(ctx)
+	return rc.checkLost(requireDead)
 }
 
 // execute carries out the chosen way, until every reachable master votes.
