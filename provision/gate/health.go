@@ -2,6 +2,7 @@ package gate
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"strings"
 	"time"
@@ -170,6 +171,9 @@ func etcdServes(s *session.Session, ih inventory.Host) phase.Check {
 		ctx, cancel := timing.WithTimeout(ctx, etcdHandshakeTimeout, timing.HandshakeTrips)
 		defer cancel()
 		_, err = endpoint.Handshake(ctx, s.On(ih.Name), layout.LocalEtcd(ih.Family()), config)
+		if errors.Is(err, context.DeadlineExceeded) {
+			return errors.New("it does not serve clients yet")
+		}
 		return err
 	}}
 }

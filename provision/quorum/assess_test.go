@@ -47,6 +47,10 @@ func TestAssess(t *testing.T) {
 		{"two of them are lost when the third has no leader", 3, []fault{preRestore(2), preRestore(3), leaderless(1), noWrite}, NoQuorum, 0, -2, 3, MemberForeign, "another cluster"},
 		{"nobody knows which cluster it should be: they hang", 3, []fault{preRestore(1), preRestore(2), preRestore(3), noWrite}, Unknown, 0, -2, 3, MemberHung, ""},
 		{"another leader in one sample may be an election", 3, []fault{edit(3, func(v *View) { v.Last.Leader, v.Last.Term = 3, 8 })}, Unknown, 2, 0, 3, MemberIsolated, "follows leader 3 at term 8"},
+		{
+			"a learner that answers alone is no SPLIT", 3, []fault{learnerAt(3, 61042), hung(1), hung(2), noWrite, history("leader:cp-3")},
+			Unknown, 0, -2, 3, MemberIsolated, "which no voter confirms",
+		},
 		{"another leader in two samples is SPLIT", 3, []fault{edit(3, func(v *View) { v.Last.Leader, v.Last.Term = 3, 8 }), history("leader:cp-3")}, Split, 2, 0, 0, "", ""},
 		{"a follower with no entry of the current term is lagging, not split", 3, []fault{edit(3, func(v *View) { v.Last.Term = 6 }), history("leader:cp-3")}, Degraded, 2, 0, 3, MemberLagging, "its last entry has term 6, the current term is 7"},
 		{"a leader that alone has applied an entry of its term is the leader", 3, []fault{edit(1, func(v *View) { v.Last.Term = 8 })}, Unknown, 1, -1, 1, MemberHealthy, ""},

@@ -38,6 +38,9 @@ func (a *assessment) judge(m Member, l Listed, v *View) (MemberState, string) {
 	if s.Leader == 0 {
 		return MemberIsolated, fmt.Sprintf("no leader at term %d", s.Term)
 	}
+	if a.v.LeaderID == 0 { // it is a learner, even if the list is only the inventory's; no voter contradicts it
+		return MemberIsolated, fmt.Sprintf("follows leader %s at term %d, which no voter confirms", s.Leader, s.Term)
+	}
 	if s.Leader != a.v.LeaderID {
 		why := fmt.Sprintf("follows leader %s at term %d, the majority %s at term %d", s.Leader, s.Term, a.v.LeaderID, a.v.Term)
 		if !l.Learner {
