@@ -36,5 +36,6 @@ func (h *Host) standsAlone(path string, hadAnother bool) bool {
 		return other == h || other.off || other.owner() == nil || other.Files[path].Content == nil
 	})
 	same := func(other *Host) bool { return bytes.Equal(other.Files[path].Content, h.Files[path].Content) }
-	return (len(others) > 0 || hadAnother && h.owner() != nil) && !slices.ContainsFunc(others, same)
+	rotates := h.Files["/var/lib/ha-install/owed/ca-rotation.json"].Content != nil // a repair brings the last master to its next stage
+	return (len(others) > 0 || hadAnother && h.owner() != nil && !rotates) && !slices.ContainsFunc(others, same)
 }

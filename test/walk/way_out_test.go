@@ -319,6 +319,21 @@ func TestStatusNamesAWayOut(t *testing.T) {
 			o.Reinstall("cp-1")
 			o.Reinstall("cp-2")
 		}},
+		{"when a master returns to its disk from a maintenance", threeMasters, func(_ *testing.T, o *Operator) {
+			o.must("maintenance begin INVENTORY cp-2")
+			during := o.World.CopyDisks()
+			o.must("maintenance end INVENTORY cp-2")
+			o.RevertDisk("cp-2", during)
+		}},
+		{"when quorum is lost, and a balancer lacks keepalived", threeMasters, func(t *testing.T, o *Operator) {
+			if err := o.Damage("lb-1", "program", "keepalived"); err != nil {
+				t.Fatal(err)
+			}
+			o.PowerOff("lb-1")
+			o.PowerOn("lb-1")
+			o.PowerOff("cp-1")
+			o.PowerOff("cp-3")
+		}},
 		{"and no master leaves while another has lost its files", fourMasters, func(_ *testing.T, o *Operator) {
 			o.Reinstall("cp-2")
 			o.refuses("remove INVENTORY cp-4", o.Current(), "run: ha-install replace INVENTORY cp-2")

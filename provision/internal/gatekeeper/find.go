@@ -43,6 +43,8 @@ type Found struct {
 	LastShutdown ShutdownRecord
 	// StrayHolds are the hosts whose daemons are held although no record says so.
 	StrayHolds []string
+	// StrayMaintenance are the masters that are stopped for a maintenance which the record lacks, as after a return to an older disk.
+	StrayMaintenance []string
 	// Moved are the masters whose files have another address than the inventory, in the state OtherAddresses.
 	Moved []string
 }

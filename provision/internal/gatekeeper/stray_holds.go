@@ -10,8 +10,12 @@ func (f *finder) strayHolds() {
 	}
 	for _, ih := range f.c.Spec.Hosts {
 		_, out := f.AbsenceOf(ih.Name)
-		if f.Hosts[ih.Name].held && !out && ih.Role != inventory.RoleControlPlane {
+		switch h := f.Hosts[ih.Name]; {
+		case !h.held || out:
+		case ih.Role != inventory.RoleControlPlane:
 			f.StrayHolds = append(f.StrayHolds, ih.Name)
+		case h.outOfService:
+			f.StrayMaintenance = append(f.StrayMaintenance, ih.Name)
 		}
 	}
 }

@@ -64,10 +64,14 @@ func Sick(ctx context.Context, s *session.Session, hosts []inventory.Host) map[s
 	})
 }
 
-// SickBalancers is Sick for HAProxy alone, on hosts of any role.
+// SickBalancers is Sick for the balancer alone, on hosts of any role.
 func SickBalancers(ctx context.Context, s *session.Session, hosts []inventory.Host) map[string]error {
-	return askAll(ctx, s, hosts, func(ctx context.Context, _ inventory.Host, h host.Host) error {
-		return cannotRun(ctx, h, []diagnose.Component{diagnose.HAProxy}, []string{"haproxy"})
+	return askAll(ctx, s, hosts, func(ctx context.Context, ih inventory.Host, h host.Host) error {
+		programs := []string{"haproxy"}
+		if s.Cluster.Balances(ih) { // it tests each new configuration
+			programs = append(programs, "keepalived")
+		}
+		return cannotRun(ctx, h, []diagnose.Component{diagnose.HAProxy}, programs)
 	})
 }
 

@@ -211,6 +211,9 @@ func (d hostDiagnosis) stopped(unit diagnose.Component) remedy.Cause {
 	if m, _ := d.st.Member(d.h.Name); unit == diagnose.Kubelet && m.State == quorum.MemberAbsent && d.h.Files.Marker.Established && d.st.Quorum.State.HasQuorum() {
 		return d.rejoin(d.cause(string(diagnose.Removed), "it is stopped, and not a member of etcd"))
 	}
+	if slices.Contains(d.st.Found.StrayMaintenance, d.h.Name) { // its units would ignore a start
+		return cause.FixedBy(gatekeeper.Absence{Host: d.h.Name}.Command())
+	}
 	mustJoin := d.h.Node == facts.NodeMissing || d.h.Files.NoNode
 	if unit == diagnose.Keepalived || unit == diagnose.Kubelet && mustJoin || unit == diagnose.HAProxy && len(d.h.Gaps) > 0 {
 		return cause.FixedBy(remedy.Apply)
