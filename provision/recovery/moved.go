@@ -56,10 +56,10 @@ func (rc *recovery) checkMove(ctx context.Context) ([]phase.Stage, error) {
 	if rc.voters == 0 {
 		text = "rebuilt from the most recent log that is left, and may LACK acknowledged writes; the old data is kept"
 	}
-	return []phase.Stage{phase.One(phase.Phase{
+	return append(rc.repairSoftware(), phase.One(phase.Phase{
 		Name: "rebuild", Do: func(context.Context) error { return session.ErrReadOnly },
 		Explain: phase.Explains(phase.Change{Kind: phase.ChangeMembership, Name: "etcd on " + strings.Join(inventory.HostNames(r.Cluster.ControlPlanes()), ", "), Text: text}),
-	})}, r.Begin(ctx)
+	})), r.Begin(ctx)
 }
 
 func (rc *recovery) requireMajority(readable []string) *failure.ConflictError {
@@ -76,6 +76,11 @@ func (rc *recovery) requireMajority(readable []string) *failure.ConflictError {
 func (rc *recovery) move(ctx context.Context, run *phase.Runner) error {
 	if err := rc.assess(ctx); err != nil {
 		return err
+	}
+	if repair := rc.repairSoftware(); len(repair) > 0 {
+		if err := run.Run(ctx, repair); err != nil {
+			return err
+		}
 	}
 	if rc.way == WaySurvivor {
 		if err := run.Run(ctx, rc.takeOfflineSnapshots()); err != nil {

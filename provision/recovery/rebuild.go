@@ -87,6 +87,7 @@ func (rc *recovery) restoreFromSource(source etcddata.Source, o restore.Options)
 	r := &restore.InPlace{
 		Rebuild: &etcddata.Rebuild{Kit: &node.Kit{Session: here}, Source: source},
 		Options: o, Verb: "recover", FullCluster: rc.fullInventory, SourceIsCurrent: rc.way == WaySurvivor, Lost: rc.Lost, Outside: rc.outside, BeforeStop: rc.fenceOldCluster,
+		Repaired: rc.withoutProgram,
 	}
 	if len(rc.facts.excluded) > 0 {
 		r.PartialResume, r.BeforeStop = rc.note, rc.fenceExcluded

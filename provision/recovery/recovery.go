@@ -157,6 +157,14 @@ func (rc *recovery) execute(ctx context.Context, run *phase.Runner) error {
 // startMembers starts the members that are stopped, and reads the data of those that stay
 // silent. Either may change the way.
 func (rc *recovery) startMembers(ctx context.Context, run *phase.Runner) error {
+	if repair := rc.repairSoftware(); len(repair) > 0 {
+		if err := run.Run(ctx, repair); err != nil {
+			return err
+		}
+		if err := rc.reassess(ctx, run); err != nil {
+			return err
+		}
+	}
 	if restart := rc.restartUnresponsive(); rc.way == WaySurvivor && !rc.moved && len(restart) > 0 {
 		if err := run.Run(ctx, restart); err != nil {
 			return err
@@ -235,7 +243,7 @@ func (rc *recovery) preview(ctx context.Context) ([]phase.Stage, error) {
 		}
 		stages = append(stages, r.Stages()...)
 	}
-	stages = append(stages, rc.abandonIfQuorate()...)
+	stages = slices.Concat(rc.repairSoftware(), stages, rc.abandonIfQuorate())
 	if bare := rc.facts.names(func(m recoveryMaster) bool { return m.bare || m.returned }); len(bare) > 0 && len(rc.facts.excluded) == 0 {
 		stages = append(stages, phase.One(phase.Phase{
 			Name: "apply", Do: func(context.Context) error { return session.ErrReadOnly },

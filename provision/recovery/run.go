@@ -43,6 +43,7 @@ type recovery struct {
 	outside       []string // workers that are no Nodes
 	// sick are the masters whose control plane could not start again, and sickBalancers the hosts whose HAProxy could not.
 	sick, sickBalancers map[string]error
+	withoutProgram      []string // sick masters that the run needs, and so repairs first
 	verdict             quorum.Verdict
 	facts               recoverFacts
 	way                 Way

@@ -2,6 +2,7 @@ package recovery
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"maps"
 	"slices"
@@ -9,22 +10,63 @@ import (
 
 	"github.com/ha-install/ha-install/inventory"
 	"github.com/ha-install/ha-install/provision/failure"
+	"github.com/ha-install/ha-install/provision/gate"
 	"github.com/ha-install/ha-install/provision/internal/spare"
+	"github.com/ha-install/ha-install/provision/node"
 	"github.com/ha-install/ha-install/provision/phase"
+	"github.com/ha-install/ha-install/templates/timing"
 )
 
 // findSick notes the masters that a rebuild stops and leaves out, because they could not start again. Their data
-// still counts. It notes none if no other master is left, or during a change of addresses: the rebuild then refuses.
+// still counts. It notes none if no other master is left, or during a change of addresses. Those that only lack
+// a program then get it back, and the rebuild refuses the others.
 func (rc *recovery) findSick(ctx context.Context) {
 	installed := slices.DeleteFunc(rc.Cluster.ControlPlanes(), func(ih inventory.Host) bool {
 		m := rc.seen[ih.Name]
-		return m.MissingFile != "" || m.Marker.CASHA256 == "" || m.Bare()
+		return m.MissingFile != "" || m.Marker.CASHA256 == "" || m.Bare() || slices.Contains(rc.withoutProgram, ih.Name)
 	})
 	rc.sick = spare.Sick(ctx, rc.Session, installed)
 	resumes := rc.note != nil && !rc.note.Done
-	if len(rc.sick) == len(installed) || rc.moved && !resumes {
-		rc.sick = nil
+	lastOnes := len(rc.sick) == len(installed) && len(rc.withoutProgram) == 0
+	if !lastOnes && (!rc.moved || resumes) {
+		return
 	}
+	for _, ih := range installed {
+		if spare.LacksProgram(rc.sick[ih.Name]) && !rc.Cluster.IsAdopted() {
+			rc.withoutProgram = append(rc.withoutProgram, ih.Name)
+		}
+	}
+	rc.sick = nil
+}
+
+// repairSoftware gives programs back to the masters that the run cannot do without. apply would need all masters.
+func (rc *recovery) repairSoftware() (stages []phase.Stage) {
+	for _, ih := range rc.Cluster.ControlPlanes() {
+		if !slices.Contains(rc.withoutProgram, ih.Name) {
+			continue
+		}
+		p := phase.Phase{
+			Name: "repair-software", Host: ih.Name,
+			Do:      func(ctx context.Context) error { return rc.installSoftware(ctx, ih) },
+			Explain: phase.Explains(phase.Change{Kind: phase.ChangeRun, Name: "the missing programs", Text: "installed as by apply"}),
+		}
+		if !rc.moved { // a master that moves is held until its member is rebuilt
+			p.Gate, p.GateTimeout = []phase.Check{gate.KubeletHealthy(rc.Session, ih)}, timing.RestartTimeout
+		}
+		stages = append(stages, phase.One(p))
+	}
+	return stages
+}
+
+func (rc *recovery) installSoftware(ctx context.Context, ih inventory.Host) error {
+	k, err := node.Open(ctx, rc.Session)
+	if err != nil {
+		return err
+	}
+	if err := k.FindStartingPoint(ctx); err != nil { // the inventory may have another version
+		return errors.New(err.Error())
+	}
+	return node.InstallSoftware(k, ih).Do(ctx)
 }
 
 // reportSick returns the error of a rebuild that has finished without sick masters.

@@ -42,6 +42,7 @@ type InPlace struct {
 	FullCluster     *inventory.Cluster           // including the skipped hosts
 	SourceIsCurrent bool                         // the source is a snapshot of the current data
 	Lost            []string                     // hosts that the operator declared lost
+	Repaired        []string                     // masters that get a missing program back first
 	BeforeStop      func(*InPlace) []phase.Stage // stages to run before anything stops; may be nil
 
 	sourceOnMaster bool // a master has the snapshot, so this machine need not send it

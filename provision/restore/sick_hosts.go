@@ -35,6 +35,7 @@ func (r *InPlace) requireSoundMasters(ctx context.Context) error {
 		return nil
 	}
 	sick := spare.Sick(ctx, r.Session, r.Cluster.ControlPlanes())
+	maps.DeleteFunc(sick, func(name string, _ error) bool { return slices.Contains(r.Repaired, name) })
 	var all []error
 	for _, name := range slices.Sorted(maps.Keys(sick)) {
 		refusal := &failure.ConflictError{What: name + " could not start its control plane again", Why: sick[name].Error()}

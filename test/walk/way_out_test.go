@@ -334,6 +334,16 @@ func TestStatusNamesAWayOut(t *testing.T) {
 			o.PowerOff("cp-1")
 			o.PowerOff("cp-3")
 		}},
+		{"when the only survivor lacks its kubelet", threeMasters, func(_ *testing.T, o *Operator) {
+			o.BreakKubelet("cp-2")
+			o.PowerOff("cp-1")
+			o.PowerOff("cp-3")
+		}},
+		{"when all hosts move, and a master lacks its kubelet", threeMasters, func(_ *testing.T, o *Operator) {
+			o.BreakKubelet("cp-1")
+			o.relocate()
+			o.must("migrate addresses INVENTORY")
+		}},
 		{"and no master leaves while another has lost its files", fourMasters, func(_ *testing.T, o *Operator) {
 			o.Reinstall("cp-2")
 			o.refuses("remove INVENTORY cp-4", o.Current(), "run: ha-install replace INVENTORY cp-2")

@@ -101,6 +101,14 @@ type defect string
 
 func (d defect) Error() string { return string(d) }
 
+// missingProgram is the defect that the bundle cures.
+type missingProgram struct{ defect }
+
+func (m missingProgram) Unwrap() error { return m.defect }
+
+// LacksProgram reports whether a reason from Sick is a missing program.
+func LacksProgram(why error) bool { return errors.As(why, new(missingProgram)) }
+
 // RequirePrograms refuses a change that restarts the hosts' daemons while one of those has no program. What
 // still runs on such a host would not come back.
 func RequirePrograms(ctx context.Context, s *session.Session, hosts []inventory.Host) error {
@@ -130,7 +138,7 @@ func lacksProgram(ctx context.Context, h host.Reader, programs []string) error {
 	}
 	for line := range strings.Lines(string(out)) {
 		if name, lacks := strings.CutPrefix(strings.TrimSpace(line), "lacks "); lacks {
-			return defect("the program " + name + " is missing")
+			return missingProgram{defect("the program " + name + " is missing")}
 		}
 	}
 	return nil
