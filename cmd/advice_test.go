@@ -29,6 +29,8 @@ import (
 var (
 	// A name in double quotes refers to a verb's help; it is not to be run.
 	advised = regexp.MustCompile("(?:^|[\\s`(]|bin/)ha-install ")
+	// optional is what a usage line has in brackets.
+	optional = regexp.MustCompile(`\[[^]]*\]`)
 	// commandEnd is where a sentence or a shell takes over.
 	commandEnd = regexp.MustCompile("[`\n;()#|>]|[,.:]( |$)|  ")
 	// argument tells placeholders, files and hosts from the words of a sentence.
@@ -71,8 +73,8 @@ func parseAdvice(words []string) error {
 	if i := slices.Index(args, "INVENTORY"); i >= 0 && (i >= len(usage) || !strings.Contains(usage[i], "INVENTORY")) {
 		return fmt.Errorf("want the order %s", c.Use)
 	}
-	for _, flag := range option.FindAllString(c.Use, -1) {
-		if !c.Flags().Changed(flag[2:]) {
+	for _, flag := range option.FindAllString(optional.ReplaceAllString(c.Use, ""), -1) {
+		if moment := flag == "--from" && c.Flags().Changed("at"); !c.Flags().Changed(flag[2:]) && !moment {
 			return fmt.Errorf("%s is missing", flag)
 		}
 	}

@@ -25,7 +25,8 @@ master, reports their state, and chooses the way that loses the least data:
               member. Every write that reached that member is kept
   backup      restore the intact backup with the highest revision, if no master
               has data or a backup of the same cluster is more recent. It may
-              lie on this machine or on a master
+              lie on this machine or on a master. With spec.backup.log, the log
+              of changes is added to it
 
 recover never rebuilds a cluster that has quorum. If a restore was interrupted before
 it started the new cluster, --way bring-back abandons it and restarts what it stopped.

@@ -12,6 +12,7 @@ import (
 	"github.com/ha-install/ha-install/cmd/cli"
 	"github.com/ha-install/ha-install/cmd/exitcode"
 	"github.com/ha-install/ha-install/cmd/progress"
+	"github.com/ha-install/ha-install/inventory"
 	"github.com/ha-install/ha-install/provision/backup"
 	"github.com/ha-install/ha-install/provision/restore"
 	"github.com/ha-install/ha-install/provision/session"
@@ -56,23 +57,26 @@ func newRestore() *cobra.Command {
 	var flags rebuildFlags
 	var from string
 	var again bool
-	var copyTo backupcmd.CopyFlags
+	var at backupcmd.MomentFlag
 	c := cli.InventoryArg(&cobra.Command{
 		Use:   "restore INVENTORY --from BACKUP",
 		Short: "Restore the cluster from a backup, on the same masters or new hosts",
-		Long:  restoreHelp + "\n\n" + cli.InterruptHelp + "\n\n" + progress.EventHelp,
+		Long:  restoreHelp + "\n\n" + backupcmd.MomentHelp + "\n\n" + cli.InterruptHelp + "\n\n" + progress.EventHelp,
 		Example: `  ha-install restore --plan --from 2026-11-23T04-26-01Z inventory.yaml
   ha-install restore --from backups/prod/2026-11-23T04-26-01Z inventory.yaml
   ha-install restore --from s3://bucket/backups/prod/2026-11-23T04-26-01Z inventory.yaml
-  ha-install restore --from 2026-11-23T04-26-01Z --identity key.txt new-hosts.yaml`,
+  ha-install restore --from 2026-11-23T04-26-01Z --identity key.txt new-hosts.yaml
+  ha-install restore --plan --at 14:05 inventory.yaml
+  ha-install restore --at latest --identity key.txt new-hosts.yaml`,
 	})
 	flags.add(c)
+	at.Add(c)
 	c.AddCommand(newRestoreObjects())
 	c.Flags().StringVar(&from, "from", "", "the backup's directory or name, or the URL of a copy; one on the masters is restored from there")
 	_ = c.MarkFlagDirname("from") // cannot fail: the flag exists
 	c.Flags().BoolVar(&again, "again", false, "restore even if this backup was already restored")
 	c.RunE = func(c *cobra.Command, args []string) error {
-		if from == "" {
+		if from == "" && !at.Given() {
 			return &exitcode.UsageError{Err: errors.New("--from is missing: name the backup to restore; `ha-install backup list INVENTORY` lists the backups")}
 		}
 		cluster, base, err := cli.Load(c, args[0])
@@ -86,23 +90,38 @@ func newRestore() *cobra.Command {
 		if o.Openers, err = backup.LoadIdentities(flags.identity, flags.encryption.PassphraseFile); err != nil {
 			return &exitcode.UsageError{Err: err}
 		}
-		o.From = backupcmd.Resolve(o.Backup.Directory, cluster.Metadata.Name, from)
-		fetch := sync.OnceValues(func() (string, error) {
-			r, err := copyTo.Fetch(c, cluster, base, from, o.Backup.Directory, o.Expected)
+		if at.Given() {
+			defer at.Close()
+			source := backupcmd.MomentSource{Cluster: cluster, Base: base, Directory: o.Backup.Directory, From: from, Expected: o.Expected, Keep: !flags.planOnly}
+			derived, err := at.Backup(c, source)
 			if err != nil {
-				return "", fmt.Errorf("%w; nothing was changed", err)
-			}
-			return r.Path, nil
-		})
-		if strings.HasPrefix(from, "masters://") { // it is restored from there, if possible
-			o.Fetch = fetch
-		} else if strings.Contains(from, "://") {
-			if o.From, err = fetch(); err != nil {
 				return err
 			}
+			from = derived.Path
+		}
+		if err := nameSource(c, cluster, base, from, &o); err != nil {
+			return err
 		}
 		return flags.rebuild(c, cluster, base, args, "discards everything written to the cluster since the backup",
 			restore.Workflow(o).Plan, func() session.Workflow { return restore.Workflow(o) })
 	}
 	return c
+}
+
+// nameSource puts the backup into o. It fetches a copy, unless that can be restored from the master that has it.
+func nameSource(c *cobra.Command, cluster *inventory.Cluster, base, from string, o *restore.Options) (err error) {
+	o.From = backupcmd.Resolve(o.Backup.Directory, cluster.Metadata.Name, from)
+	fetch := sync.OnceValues(func() (string, error) {
+		r, err := new(backupcmd.CopyFlags).Fetch(c, cluster, base, from, o.Backup.Directory, o.Expected)
+		if err != nil {
+			return "", fmt.Errorf("%w; nothing was changed", err)
+		}
+		return r.Path, nil
+	})
+	if strings.HasPrefix(from, "masters://") {
+		o.Fetch = fetch
+	} else if strings.Contains(from, "://") {
+		o.From, err = fetch()
+	}
+	return err
 }

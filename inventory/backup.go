@@ -19,6 +19,12 @@ type Backup struct {
 	// How many scheduled backups each master keeps, and how many stay at each destination in copies.
 	// Masters take turns, so three masters together hold three times as many. Default: 7.
 	Keep int `json:"keep,omitempty"`
+	// Scheduled backups also stay for this many days, however many they are, and with them the log. Default:
+	// only keep counts.
+	KeepDays int `json:"keepDays,omitempty"`
+	// Whether the masters record every change between the scheduled backups, and send that log to the
+	// destinations in copies. With it, restore --at goes back to any moment. Default: false.
+	Log bool `json:"log,omitempty"`
 	// Public keys of age (age1...). Every backup holds the cluster's CAs and the key for Secrets,
 	// encrypted for these recipients. A restore to new hosts needs those keys. Default: backups hold no
 	// keys.
@@ -34,6 +40,7 @@ const (
 	// Bounds of Backup.Schedule.
 	shortestSchedule = time.Minute
 	longestSchedule  = 31 * 24 * time.Hour
+	longestKeepDays  = 3650
 )
 
 // Every is the time between two scheduled backups; 0 for none. For a cron expression it is the
@@ -72,6 +79,7 @@ func (v *validator) backup() {
 	if v.Given("spec.backup.keep") && b.Keep < 1 {
 		v.err("spec.backup.keep", fmt.Sprintf("%d backups", b.Keep), "want 1 or more")
 	}
+	v.log(b)
 	for i, r := range b.Recipients { // not quoted: it may be a secret key by mistake
 		at := fmt.Sprintf("spec.backup.recipients[%d]", i)
 		if strings.HasPrefix(r, "AGE-SECRET-KEY-") {
@@ -85,6 +93,20 @@ func (v *validator) backup() {
 	}
 	if b.Schedule != "" && len(b.Recipients) == 0 {
 		v.warn("spec.backup", "scheduled backups will hold no keys: neither the CA set nor the encryption-at-rest key", "list age recipients in spec.backup.recipients")
+	}
+}
+
+func (v *validator) log(b Backup) {
+	scheduled := v.Given("spec.backup.schedule")
+	if b.Log && !scheduled {
+		v.err("spec.backup.log", "a log continues scheduled backups, and there is no schedule", "set spec.backup.schedule, too")
+	}
+	switch {
+	case !v.Given("spec.backup.keepDays"):
+	case !scheduled:
+		v.err("spec.backup.keepDays", "has no effect without a schedule", "set spec.backup.schedule, too")
+	case b.KeepDays < 1 || b.KeepDays > longestKeepDays:
+		v.err("spec.backup.keepDays", fmt.Sprintf("%d days", b.KeepDays), fmt.Sprintf("want 1 to %d", longestKeepDays))
 	}
 }
 

@@ -20,6 +20,8 @@ func TestBackup(t *testing.T) {
 		{name: "too short, and nothing kept", with: with("schedule: 30s, keep: 0, recipients: [" + aRecipient + "]"),
 			want: `f:26:22: spec.backup.schedule: 30s is not a supported interval; want a time between backups, such as 6h or 24h: from 1m to 744h, in whole seconds
 f:26:33: spec.backup.keep: 0 backups; want 1 or more`},
+		{name: "a log without a schedule", with: with("log: true"), want: `f:26:17: spec.backup.log: a log continues scheduled backups, and there is no schedule; set spec.backup.schedule, too`},
+		{name: "days without a schedule", with: with("keepDays: 3"), want: `f:26:22: spec.backup.keepDays: has no effect without a schedule; set spec.backup.schedule, too`},
 		{name: "kept without a schedule", with: with("keep: 3"), want: `f:26:18: spec.backup.keep: has no effect without a schedule; set spec.backup.schedule, too`},
 		{name: "recipients that are none", with: with("schedule: 6h, recipients: [AGE-SECRET-KEY-1ABC, age1x]"),
 			want: `f:26:39: spec.backup.recipients[0]: a secret key; want the public key, age1...; keep the secret key out of this file

@@ -146,6 +146,8 @@ spec:
   # backup:
   #   schedule: "0 2 * * *" # cron, in UTC; or an interval such as 6h
   #   keep: 7               # on each master, and at each destination
+  #   keepDays: 14          # and all of the last 14 days
+  #   log: true             # of every change in between, for "restore --at"
   #   recipients: [age1...] # can decrypt the cluster's keys in every backup
   #   copies:
   #     - to: sftp://backup@nas.example.com:22/srv/backups

@@ -102,6 +102,8 @@ var changes = map[string]string{
 
 	"Backup.schedule":   changeBackup + " To stop scheduled backups, remove the field and run backup schedule --off.",
 	"Backup.keep":       changeBackup,
+	"Backup.keepDays":   changeBackup,
+	"Backup.log":        changeBackup,
 	"Backup.recipients": changeBackup + " Earlier backups keep their recipients.",
 	"Backup.copies":     changeBackup,
 }

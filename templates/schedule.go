@@ -34,13 +34,16 @@ type BackupConfig struct {
 	Copies  []ScheduledCopy  `json:"copies,omitempty"`
 	Carried *Carried         `json:"carried,omitempty"` // set for an adopted cluster
 	Family  inventory.Family `json:"family,omitempty"`  // of etcd; "" for IPv4
+
+	KeepDays int  `json:"keepDays,omitempty"`
+	Log      bool `json:"log,omitempty"` // the master records a log of changes
 }
 
 // Tick is how often a master checks whether a backup is due.
 func (c BackupConfig) Tick() time.Duration {
 	tick := ticks[0]
 	for _, t := range ticks {
-		if t.every <= c.Every/12 && (c.Cron == "" || t.every <= time.Minute) { // cron can name any minute
+		if t.every <= c.Every/12 && (c.Cron == "" && !c.Log || t.every <= time.Minute) { // cron can name any minute, and the log may need a base
 			tick = t
 		}
 	}
@@ -85,6 +88,7 @@ func BackupFiles(c *inventory.Cluster, ih inventory.Host, keys []CopyKeys) ([]Fi
 		return nil, err
 	}
 	config := BackupConfig{Cluster: c.Metadata.Name, Every: b.Every(), Cron: b.Cron(), Keep: b.Keep, Recipients: slices.Concat([]string{}, b.Recipients), Directory: BackupDir, Copies: copies, Carried: CarriedBy(c)}
+	config.KeepDays, config.Log = b.KeepDays, b.Log
 	if ih.IP().Is6() {
 		config.Family = inventory.IPv6
 	}
@@ -96,6 +100,9 @@ func BackupFiles(c *inventory.Cluster, ih inventory.Host, keys []CopyKeys) ([]Fi
 		File{Path: BackupConfigPath, Mode: 0o600, Content: append(document, '\n')},
 		File{Path: systemdDir + BackupService, Mode: 0o644, Content: fmt.Appendf(nil, backupService, BackupProgram, BackupConfigPath)},
 		File{Path: systemdDir + BackupTimer, Mode: 0o644, Content: timerUnit("Looks whether a backup of etcd is due", config.Tick())})
+	if config.Log {
+		files = append(files, logUnit())
+	}
 	if len(config.ReceivesIn()) > 0 {
 		files = append(files, receiveUnits(ih)...)
 	}

@@ -5,8 +5,12 @@ package templates
 // label again, so it survives a relabelling and a new program.
 func BackupLabelFiles() (files []File) {
 	for _, unit := range []string{BackupService, receiveService} {
-		files = append(files, File{Path: systemdDir + unit + ".d/15-ha-install-enterprise.conf", Mode: 0o644,
-			Content: []byte(Header + ".\n[Service]\nExecStartPre=-/usr/bin/chcon -t bin_t " + BackupProgram + "\n")})
+		files = append(files, labelFile(unit))
 	}
 	return files
+}
+
+func labelFile(unit string) File {
+	return File{Path: systemdDir + unit + ".d/15-ha-install-enterprise.conf", Mode: 0o644,
+		Content: []byte(Header + ".\n[Service]\nExecStartPre=-/usr/bin/chcon -t bin_t " + BackupProgram + "\n")}
 }

@@ -12,7 +12,7 @@ func New() *cobra.Command {
 	c.AddCommand(
 		newBackupCreate(), newBackupList(), newBackupVerify(), newBackupPrune(),
 		newBackupCopy(), newBackupFetch(), newBackupObjects(),
-		newBackupSchedule(), newBackupTurn(), newBackupReceive(),
+		newBackupSchedule(), newBackupTurn(), newBackupReceive(), newBackupRecord(),
 	)
 	cli.Group(c)
 	return c

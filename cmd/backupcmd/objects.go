@@ -41,13 +41,14 @@ Unless named, these stay out: events, leases, what controllers make again (such 
 Deployment's pods), and finished Jobs, which would run again. Manifests have no UIDs,
 owner references, finalizers, status or cluster IPs. Backups hold no volume contents.
 
-` + beforeDeletionHelp
+` + beforeDeletionHelp + "\n\n" + MomentHelp
 
 // ObjectFlags select objects in a backup.
 type ObjectFlags struct {
 	from, directory, identity, phrase, bundle string
 	namespaces                                []string
 	copies                                    CopyFlags
+	at                                        MomentFlag
 	beforeDeletion, listsDeleted              bool
 }
 
@@ -61,6 +62,7 @@ func (f *ObjectFlags) Add(c *cobra.Command, directory string) {
 	flags.StringVar(&f.identity, "identity", "", "age identity file that decrypts the backup's keys")
 	flags.StringVar(&f.phrase, "passphrase-file", "", "file whose first line decrypts the backup's keys")
 	flags.StringVar(&f.bundle, "bundle", "", "the bundle that provides etcd and kube-apiserver (default: the inventory's)")
+	f.at.Add(c)
 	_ = c.MarkFlagDirname("from") // cannot fail: the flags exist
 	_ = c.MarkFlagDirname(directory)
 }
@@ -70,7 +72,9 @@ func (f *ObjectFlags) Check(names []string, selects bool) error {
 	switch {
 	case f.listsDeleted && len(names) > 0:
 		return &exitcode.UsageError{Err: errors.New("--deleted takes no KIND or NAME; --namespace narrows its list")}
-	case f.from == "" && !f.beforeDeletion && !f.listsDeleted:
+	case f.at.Given() && (f.beforeDeletion || f.listsDeleted):
+		return &exitcode.UsageError{Err: errors.New("--at names a moment, and --before-deletion and --deleted look for one; give only one of them")}
+	case f.from == "" && !f.beforeDeletion && !f.listsDeleted && !f.at.Given():
 		return &exitcode.UsageError{Err: errors.New("--from is missing: name a backup, or give --before-deletion; ha-install backup list INVENTORY lists them")}
 	case (selects || f.beforeDeletion) && len(names)+len(f.namespaces) == 0:
 		return &exitcode.UsageError{Err: errors.New("nothing is selected: give --namespace, or KIND/NAME")}
@@ -84,11 +88,15 @@ func (f *ObjectFlags) Read(c *cobra.Command, cluster *inventory.Cluster, base st
 	if err != nil {
 		return set, "", &exitcode.UsageError{Err: err}
 	}
+	defer f.at.Close()
 	e, err := f.verified(c, cluster, base, backup.Expected{Openers: openers})
 	if err != nil {
 		return set, "", err
 	}
 	set, err = f.read(c, cluster, base, e, openers, objects.Selection{Namespaces: f.namespaces, Names: names})
+	if origin := e.Manifest.Origin(); origin != "" {
+		set.Notes = append(set.Notes, "the objects are those of "+origin)
+	}
 	return set, e.Name(), err
 }
 
@@ -138,6 +146,9 @@ func (f *ObjectFlags) boot(c *cobra.Command, cluster *inventory.Cluster, base st
 
 func (f *ObjectFlags) verified(c *cobra.Command, cluster *inventory.Cluster, base string, want backup.Expected) (backup.Entry, error) {
 	from, directory := f.from, BackupDirectory(base, f.directory)
+	if f.at.Given() {
+		return f.at.Backup(c, MomentSource{Cluster: cluster, Base: base, Directory: directory, From: from, Expected: want})
+	}
 	if cluster != nil {
 		want.Cluster = cluster.Metadata.Name
 		from = Resolve(directory, want.Cluster, from)

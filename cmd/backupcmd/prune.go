@@ -165,6 +165,11 @@ func pruneCopies(
 		}
 		rows = append(rows, row)
 	}
+	if cluster.Spec.Backup.Log && !dry && failed == nil {
+		if err := snapshot.PruneLogs(c.Context(), s, o); err != nil {
+			failed = fmt.Errorf("%w was not pruned: %w", exitcode.ErrCopies, err)
+		}
+	}
 	return rows, failed
 }
 

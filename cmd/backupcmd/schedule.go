@@ -22,6 +22,8 @@ in the inventory:
     backup:
       schedule: 6h             # from 1m to 744h; or cron in UTC: "0 2 * * *"
       keep: 7                  # intact backups that each master keeps
+      keepDays: 14             # and all of the last 14 days
+      log: true                # record every change in between, for restore --at
       recipients: [age1...]    # who can decrypt the cluster's keys in them
 
 The masters take turns: one master takes each backup that is due. If it is down or

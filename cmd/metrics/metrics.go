@@ -36,6 +36,7 @@ var help = map[string]string{
 	"backup_failed":                        "Whether the timer, the last backup or a copy has failed on a master.",
 	"backup_interval_seconds":              "Interval of scheduled backups.",
 	"backup_timestamp_seconds":             "When the newest scheduled backup began; 0 without one.",
+	"log_timestamp_seconds":                "When the newest change that is safe in the log at a place was made; 0 without one.",
 }
 
 // gauges collects samples by name.
@@ -82,6 +83,9 @@ func Write(out io.Writer, st status.Status) error {
 		}
 		g.set("backup_interval_seconds", b.Every.Duration().Seconds())
 		g.set("backup_timestamp_seconds", float64(newest.Unix()))
+	}
+	for _, c := range st.ChangeLog {
+		g.set("log_timestamp_seconds", float64(max(c.Time.Unix(), 0)), "place", c.Place)
 	}
 	for _, name := range slices.Sorted(maps.Keys(g.samples)) {
 		family := &dto.MetricFamily{Name: new(prefix + name), Help: new(help[name]), Type: dto.MetricType_GAUGE.Enum(), Metric: g.samples[name]}

@@ -36,6 +36,8 @@ func healthy() status.Status {
 		}},
 		DNS:     &clusterdns.Report{Nodes: []clusterdns.Node{{Name: "cp-1"}}},
 		Backups: &status.ScheduledBackups{Every: units.Seconds(time.Hour), Newest: &schedule.BackupRecord{Time: now.Add(-time.Hour)}},
+
+		ChangeLog: []status.SafeChange{{Place: "masters", Time: now.Add(-3 * time.Second)}, {Place: "s3://bucket", Time: now.Add(-time.Minute)}},
 	}
 }
 
@@ -83,6 +85,7 @@ func TestAlerts(t *testing.T) {
 		"":                   func(*status.Status) {},
 		"StatusIsMissing":    nil,
 		"StatusIsStale":      func(s *status.Status) { s.At = now.Add(-11 * time.Minute) },
+		"LogLags":            func(s *status.Status) { s.ChangeLog[1].Time = time.Time{} },
 		"QuorumLost":         func(s *status.Status) { s.State = quorum.NoQuorum },
 		"NoSpareVoter":       func(s *status.Status) { s.Quorum.CanLose = 0 },
 		"Degraded":           func(s *status.Status) { s.State = quorum.Degraded },

@@ -52,6 +52,9 @@ func renderStatus(out io.Writer, st status.Status) error {
 	if b := st.Backups; b != nil {
 		fmt.Fprintf(out, "\nbackups %s by %s: %s\n", templates.BackupConfig{Every: b.Every.Duration(), Cron: b.Cron}.When(), strings.Join(b.Masters, ", "), newestBackup(b))
 	}
+	if len(st.ChangeLog) > 0 {
+		fmt.Fprintf(out, "newest change in the log: %s\n", safeChanges(st.ChangeLog))
+	}
 	for _, r := range st.Running {
 		fmt.Fprintf(out, "\nrunning for %s: %s, on %s (`history` shows it)\n", r.Age, r.Holder, strings.Join(r.Hosts, ", "))
 	}

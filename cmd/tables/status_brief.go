@@ -73,6 +73,9 @@ func briefFacts(st status.Status) [][2]string {
 		}
 		rows = append(rows, [2]string{"backups", templates.BackupConfig{Every: b.Every.Duration(), Cron: b.Cron}.When() + "; " + newest})
 	}
+	if len(st.ChangeLog) > 0 {
+		rows = append(rows, [2]string{"log", safeChanges(st.ChangeLog)})
+	}
 	for _, r := range st.Running {
 		rows = append(rows, [2]string{"running", fmt.Sprintf("for %s: %s", r.Age, r.Holder)})
 	}

@@ -50,7 +50,8 @@ spec:
           groups: {claim: groups, prefix: "oidc:"}
   backup:
     schedule: "0 2 * * *" # UTC
-    keep: 14
+    keepDays: 14
+    log: true # of every change, for restore --at
     # Replace it with your own public key, from: age-keygen -o key.txt
     recipients: [age1ql3z7hjy54pw3hyww5ayyfg7zqgvc7w3j2elw8zmrj2kg5sfn9aqmcac8p]
     copies:

@@ -94,7 +94,11 @@ func staleCopyFiles(ctx context.Context, h host.Reader, wanted declared.Set) ([]
 	if err == nil && json.Unmarshal(data, &before) == nil {
 		had = append(had, slices.DeleteFunc(before.KeyFiles(), func(path string) bool { return !templates.IsCopyFile(path, -1) })...)
 	}
-	seen, err := h.Stat(ctx, templates.ReceiveUnits()...)
+	optional := templates.ReceiveUnits()
+	if before.Log && !wanted.Has(templates.LogUnit) { // only then, because the host's look has not asked for them
+		optional = append(optional, templates.LogUnit, templates.LogLabelFile().Path)
+	}
+	seen, err := h.Stat(ctx, optional...)
 	var stale []string
 	for _, path := range append(had, slices.Sorted(maps.Keys(seen))...) {
 		if !wanted.Has(path) && path != templates.BackupProgram && !slices.Contains(stale, path) {

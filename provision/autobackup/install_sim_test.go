@@ -84,7 +84,7 @@ func stillScheduled(w *sim.World, c *inventory.Cluster) string {
 				bad = append(bad, ih.Name+" still has "+p)
 			}
 		}
-		for _, unit := range []string{templates.BackupTimer, templates.ReceiveSocket} {
+		for _, unit := range []string{templates.BackupTimer, templates.ReceiveSocket, templates.LogService} {
 			if u := h.Units[unit]; u != nil && (u.Active || u.Enabled) {
 				bad = append(bad, ih.Name+": "+unit+" is left")
 			}

@@ -3,6 +3,7 @@ package autobackup
 import (
 	"context"
 	"slices"
+	"strings"
 
 	"github.com/ha-install/ha-install/inventory"
 	"github.com/ha-install/ha-install/provision/gate"
@@ -10,6 +11,7 @@ import (
 	"github.com/ha-install/ha-install/provision/internal/declared"
 	"github.com/ha-install/ha-install/provision/node"
 	"github.com/ha-install/ha-install/provision/phase"
+	"github.com/ha-install/ha-install/templates"
 )
 
 // timer is a job that the masters do by themselves, with a copy of this program.
@@ -82,7 +84,11 @@ func (t timer) explain(ctx context.Context, k *node.Kit, ih inventory.Host, is d
 		return nil, err
 	}
 	for _, path := range is.Stale {
-		files = append(files, phase.Change{Kind: phase.ChangeClean, Name: path, Text: "removed: its place is no more among the copies"})
+		why := "removed: its place is no more among the copies"
+		if strings.HasPrefix(path, templates.LogUnit) {
+			why = "removed: the log of changes is off; its files stay in " + templates.BackupDir
+		}
+		files = append(files, phase.Change{Kind: phase.ChangeClean, Name: path, Text: why})
 	}
 	return t.annotate(ctx, slices.Concat(changes, files, is.ExplainUnits()))
 }

@@ -73,6 +73,7 @@ func (t ScheduledRun) backupIfDue(ctx context.Context, run *phase.Runner, s *sch
 		Self: view.Self.Name, Masters: view.Names(), Last: view.Last,
 		Own: backupTimes(own), Recorded: s.Recorded,
 	})
+	d, setup := t.withBaseForLog(ctx, d, view)
 	switch {
 	case d.Kind == schedule.Nothing, d.Kind == schedule.Wait:
 		return d.Why, t.copyMissing(ctx, view, cfg, records, s, own)
@@ -91,6 +92,7 @@ func (t ScheduledRun) backupIfDue(ctx context.Context, run *phase.Runner, s *sch
 	if lost := context.Cause(working); err != nil && errors.Is(lost, schedule.ErrLost) {
 		err = errors.Join(lost, err)
 	}
+	note.Setup = setup
 	if err == nil {
 		err = turn.Record(working, note)
 	}

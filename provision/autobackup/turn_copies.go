@@ -186,7 +186,7 @@ func scheduledOnSameMasters(made backup.Manifest) func(backup.Manifest) bool {
 // pruneLocation applies the retention count at a location whose new copy was just read back.
 func (c *scheduledCopier) pruneLocation(ctx context.Context, p *copies.Place, name string) {
 	pruned, err := snapshot.PruneAt(ctx, p, c.Config.Cluster, snapshot.PruneOptions{
-		Rule: backup.Rule{Keep: c.Config.Keep}, Now: c.Now(),
+		Rule: backup.Rule{Keep: c.Config.Keep, Younger: c.Config.KeepFor()}, Now: c.Now(),
 		Only: scheduledInSameHistory(c.made), Verified: name,
 	})
 	for _, one := range pruned {

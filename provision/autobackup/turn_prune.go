@@ -87,7 +87,7 @@ func (t ScheduledRun) pruneStore(ctx context.Context, store backup.Store, made s
 			all = append(all, e)
 		}
 	}
-	decisions := backup.Decide(all, t.Config.Cluster, backup.Rule{Keep: t.Config.Keep}, t.Now(), func(e backup.Entry) bool {
+	decisions := backup.Decide(all, t.Config.Cluster, backup.Rule{Keep: t.Config.Keep, Younger: t.Config.KeepFor()}, t.Now(), func(e backup.Entry) bool {
 		info, err := os.Stat(filepath.Join(e.Path, backup.SnapshotFile))
 		return err == nil && info.Size() == e.Manifest.Snapshot.Bytes
 	})

@@ -61,6 +61,9 @@ type Manifest struct {
 
 	Snapshot Snapshot `json:"snapshot"`
 	Keys     *Keys    `json:"keys,omitempty"` // nil: the archive was left out
+	// Derived is set if the snapshot was computed from another backup. The fields that describe
+	// the members are then that backup's.
+	Derived *Derived `json:"derived,omitempty"`
 	// Digest is the SHA-256 of this file with these 64 digits left out.
 	Digest string `json:"manifestSHA256"`
 }

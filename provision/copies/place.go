@@ -23,6 +23,7 @@ import (
 
 // files is a storage backend. Paths use slashes and are relative to the location.
 type files interface {
+	plainFiles
 	// list returns the subdirectories of dir, or none if dir is missing.
 	list(ctx context.Context, dir string) ([]string, error)
 	// open reads a file, or returns fs.ErrNotExist.

@@ -84,7 +84,7 @@ func RevisionBump(snapshot, seen int64) int64 {
 // LossOf compares the members' revision with a snapshot's. Without quorum the count is
 // unknown, because the remaining members may lag.
 func LossOf(m backup.Manifest, now quorum.Verdict, at time.Time) state.Loss {
-	l := state.Loss{From: m.Time, To: at, Revisions: -1}
+	l := state.Loss{From: m.Moment(), To: at, Revisions: -1}
 	if revision, cluster := NewestRevision(now); revision > 0 && cluster == m.ClusterID && now.State.HasQuorum() {
 		l.Revisions = max(revision-m.Snapshot.Revision, 0)
 	}

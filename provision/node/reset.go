@@ -99,16 +99,21 @@ func RemoveBackupSchedule(ctx context.Context, h host.Host) error {
 	if err := DisableReceiveSocket(ctx, h); err != nil {
 		return err
 	}
-	seen, err := h.Stat(ctx, renewalTimerSigns...)
+	seen, err := h.Stat(ctx, append([]string{templates.LogUnit}, renewalTimerSigns...)...)
 	if err != nil {
 		return err
+	}
+	if _, records := seen[templates.LogUnit]; records {
+		if err := system.StopUnits(ctx, h, []string{"systemctl", "disable", "--now"}, templates.LogService); err != nil {
+			return err
+		}
 	}
 	remove := []string{"rm", "-rf"}
 	if !hasRenewalTimer(seen) { // which runs the same program
 		remove = append(remove, path.Dir(templates.BackupProgram))
 	}
 	return system.RunAll(ctx, h,
-		append([]string{"rm", "-f"}, scheduleUnitFiles()...),
+		append([]string{"rm", "-f", templates.LogUnit, templates.LogLabelFile().Path, templates.LogStatePath}, scheduleUnitFiles()...),
 		[]string{"systemctl", "daemon-reload"},
 		append(remove, templates.BackupCopyDir, templates.BackupStatePath, hostfiles.PendingFile("schedule")),
 		[]string{"rm", "-f", templates.BackupConfigPath})

@@ -116,6 +116,9 @@ func (rc *recovery) assess(ctx context.Context) (err error) {
 	if rc.moved && chosen == WayNone && !rc.facts.interrupted && !rc.facts.quorum {
 		chosen = WaySurvivor
 	}
+	if err := rc.considerLog(ctx, chosen); err != nil {
+		return err
+	}
 	if err := rc.chooseWay(ctx, chosen); err != nil {
 		return err
 	}

@@ -30,6 +30,9 @@ func (rc *recovery) summary() string {
 	} else {
 		fmt.Fprintf(&b, "backup   none intact in %s or on the masters\n", rc.Backup.Directory)
 	}
+	if origin := rc.best.Origin(); origin != "" {
+		fmt.Fprintf(&b, "moment   %s\n", origin)
+	}
 	fmt.Fprintf(&b, "way      %s: %s", cmp.Or(string(rc.way), "none"), rc.why)
 	switch rc.way {
 	case WaySurvivor:

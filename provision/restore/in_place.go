@@ -164,6 +164,9 @@ func (r *InPlace) summary() string {
 	if !m.Quorum {
 		b.WriteString("; taken WITHOUT QUORUM: the last acknowledged writes may be missing")
 	}
+	if origin := m.Origin(); origin != "" {
+		b.WriteString("\nmoment   " + origin)
+	}
 	switch {
 	case r.restored != nil:
 		fmt.Fprintf(&b, "\nrestored already, at %s; nothing to do (use --again to repeat the restore)", r.restored.Began.Format(time.DateTime+"Z"))

@@ -242,6 +242,9 @@ func (r *newHostsRestore) summary() string {
 	if !m.Quorum {
 		b.WriteString("; taken WITHOUT QUORUM: the last acknowledged writes may be missing")
 	}
+	if origin := m.Origin(); origin != "" {
+		b.WriteString("\nmoment   " + origin)
+	}
 	fmt.Fprintf(&b, "\nonto     %s, which are bare: %s starts etcd with the backup's data, the others join it", strings.Join(inventory.HostNames(r.Cluster.ControlPlanes()), ", "), r.seed().Name)
 	if r.Resumed {
 		fmt.Fprintf(&b, "\nresumes  the run that %s started at %s", r.Note.By, r.Note.Began.Format(time.DateTime+"Z"))

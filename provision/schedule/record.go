@@ -32,6 +32,8 @@ type BackupRecord struct {
 	Bytes    int64         `json:"bytes"`
 	SHA256   string        `json:"sha256"` // of the database
 	Keys     bool          `json:"keys"`   // the cluster's keys are in it, encrypted
+	// Setup is a digest of the master's keys, CAs and minor version. It is set only with a log of changes.
+	Setup string `json:"setup,omitempty"`
 	// Copies has the result for each copy location; empty until all have finished.
 	Copies []Copy `json:"copies,omitempty"`
 }

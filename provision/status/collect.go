@@ -36,6 +36,7 @@ func (st *Status) conclude(seen *facts.Cluster) {
 	st.Problems, st.Warnings, st.Thresholds = v.Problems, v.Warnings, v.Crossed
 	st.Backups = (*ScheduledBackups)(v.Backups)
 	st.MovedAside = movedAside(seen)
+	st.ChangeLog = each(v.ChangeLog, publishSafeChange)
 	st.Causes = each(advise.Causes(seen, v), publishCause)
 	for _, h := range st.Hosts {
 		if h.Renewal != nil {

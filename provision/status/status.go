@@ -56,6 +56,8 @@ type Status struct {
 	Backups *ScheduledBackups `json:"scheduledBackups,omitempty"`
 	// MovedAside lists the data that verbs have left on the nodes, and that the cluster does not use.
 	MovedAside []MovedAside `json:"movedAside,omitempty"`
+	// ChangeLog is the newest safe change on the masters, and at each destination; nil without spec.backup.log.
+	ChangeLog []SafeChange `json:"changeLog,omitempty"`
 	// Changes lists what changed since the previous round, if any.
 	Changes []Change `json:"changes,omitempty"`
 	// LinkRoundTrip is the round trip from this machine to the hosts. It is set only if the link is slow.

@@ -64,6 +64,7 @@ func suites() map[string][]part {
 			{"a worker that a rotation left behind", workerLeftBehind},
 			{"a stopped kubelet", stoppedKubelet}, // last: it leaves a changed setting
 		},
+		"log":         {fresh, {"moments", moments}},
 		"application": {{"the first application", firstApplication}},
 		"shapes": {
 			{"one machine", oneMachine},

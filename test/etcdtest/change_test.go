@@ -166,7 +166,7 @@ func TestSnapshotOfARealMember(t *testing.T) {
 		t.Fatalf("%v: %+v", err, sources)
 	}
 	var b bytes.Buffer
-	info := snapshot(t, m, sources[0].Host, &b)
+	info := snapshotOf(t, m, sources[0].Host, &b)
 	if info.Size != int64(b.Len()) {
 		t.Errorf("%+v", info)
 	}
@@ -176,11 +176,11 @@ func TestSnapshotOfARealMember(t *testing.T) {
 	// Without quorum a snapshot still works.
 	c.Member("cp-2").Stop()
 	c.Member("cp-3").Stop()
-	snapshot(t, m, "cp-1", io.Discard)
+	snapshotOf(t, m, "cp-1", io.Discard)
 }
 
-// snapshot takes one from a member, and checks it.
-func snapshot(t *testing.T, m *etcd.Members, host string, w io.Writer) etcd.SnapshotInfo {
+// snapshotOf takes one from a member, and checks it.
+func snapshotOf(t *testing.T, m *etcd.Members, host string, w io.Writer) etcd.SnapshotInfo {
 	t.Helper()
 	s, err := m.Snapshot(bg, host)
 	if err != nil {

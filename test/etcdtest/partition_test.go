@@ -115,7 +115,7 @@ func TestFault11TwoOfThreeLost(t *testing.T) {
 	if len(after.Members) != len(before.Members) || after.Voters != 3 || after.ClusterID != v.ClusterID {
 		t.Errorf("something was changed: %+v", after.Numbers)
 	}
-	snapshot(t, m, "cp-3", io.Discard)
+	snapshotOf(t, m, "cp-3", io.Discard)
 	for _, name := range []string{"cp-1", "cp-2"} {
 		if err := c.Member(name).Restart(); err != nil {
 			t.Fatal(err)

@@ -36,6 +36,7 @@ func unitKinds() map[string]unitKind {
 		"keepalived.service":           {from: "keepalived", config: "/etc/keepalived"},
 		templates.BackupTimer:          {needs: templates.BackupUnits(), config: "/etc/ha-install"},
 		templates.BackupService:        {needs: templates.BackupUnits()},
+		templates.LogService:           {needs: []string{templates.LogUnit}, config: "/etc/ha-install"},
 		templates.RenewalTimer:         {needs: templates.RenewalUnits()[:2]},
 		templates.RenewalService:       {needs: templates.RenewalUnits()[:2]},
 		templates.ReceiveSocket:        {needs: templates.ReceiveUnits(), config: "/etc/systemd/system"},

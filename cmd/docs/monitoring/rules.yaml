@@ -60,6 +60,11 @@ groups:
     for: 15m
     labels: {severity: warning}
     annotations: {summary: "{{ $labels.host }} cannot take or copy a backup of {{ $labels.cluster }}. Run ha-install status."}
+  - alert: HaInstallLogLags
+    expr: ha_install_status_timestamp_seconds - on (cluster) group_right () ha_install_log_timestamp_seconds > 180
+    for: 15m
+    labels: {severity: warning}
+    annotations: {summary: "The newest changes of {{ $labels.cluster }} are not safe at {{ $labels.place }}. Run ha-install status."}
   - alert: HaInstallBackupsAreOff
     expr: ha_install_status_timestamp_seconds unless on (cluster) ha_install_backup_interval_seconds
     for: 15m

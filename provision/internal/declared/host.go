@@ -80,15 +80,22 @@ func (h Host) Backups(keys []templates.CopyKeys, labelled bool) (Set, error) {
 	if labelled {
 		files = append(files, templates.BackupLabelFiles()...)
 	}
+	if labelled && h.Cluster.Spec.Backup.Log {
+		files = append(files, templates.LogLabelFile())
+	}
 	return timer("schedule", files, BackupUnits(h.Cluster)...), err
 }
 
-// BackupUnits are the timer of Backups and, if the masters get copies, their socket.
+// BackupUnits are the timer of Backups, the socket if the masters get copies, and the recorder if they keep a log.
 func BackupUnits(c *inventory.Cluster) []string {
+	units := []string{templates.BackupTimer}
 	if c.Spec.Backup.BetweenMasters() {
-		return []string{templates.BackupTimer, templates.ReceiveSocket}
+		units = append(units, templates.ReceiveSocket)
 	}
-	return []string{templates.BackupTimer}
+	if c.Spec.Backup.Log {
+		units = append(units, templates.LogService)
+	}
+	return units
 }
 
 // RenewalName is the name of the set that Renewal returns.

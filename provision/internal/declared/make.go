@@ -11,6 +11,7 @@ import (
 	"github.com/ha-install/ha-install/provision/internal/steps"
 	"github.com/ha-install/ha-install/provision/phase"
 	"github.com/ha-install/ha-install/provision/system"
+	"github.com/ha-install/ha-install/templates"
 )
 
 // Step returns the phase that gives a host the set that declare returns. explain turns what differs into a plan's entries.
@@ -61,7 +62,7 @@ func (s Set) put(ctx context.Context, h host.Host) error {
 		return err
 	}
 	for _, file := range s.Stale {
-		if path.Ext(file) == ".socket" {
+		if path.Ext(file) == ".socket" || file == templates.LogUnit {
 			if err := system.StopUnits(ctx, h, []string{"systemctl", "disable", "--now"}, path.Base(file)); err != nil {
 				return err
 			}

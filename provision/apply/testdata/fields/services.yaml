@@ -3,6 +3,8 @@ etcd: {defragmentWindow: "Sun 03:00-05:00"}
 backup:
   schedule: "0 2 * * *"
   keep: 14
+  keepDays: 14
+  log: true
   recipients: [age1ql3z7hjy54pw3hyww5ayyfg7zqgvc7w3j2elw8zmrj2kg5sfn9aqmcac8p]
   copies:
     - {to: "s3://bucket/prefix", endpoint: "https://s3.example.com", region: eu-west-1, credentialsFile: s3-keys, caFile: pki/ca.crt}

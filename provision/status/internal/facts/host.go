@@ -10,6 +10,7 @@ import (
 	"github.com/ha-install/ha-install/inventory"
 	"github.com/ha-install/ha-install/provision/haproxy"
 	"github.com/ha-install/ha-install/provision/host"
+	"github.com/ha-install/ha-install/provision/internal/changelog"
 	"github.com/ha-install/ha-install/provision/internal/declared"
 	"github.com/ha-install/ha-install/provision/internal/diagnose"
 	"github.com/ha-install/ha-install/provision/internal/gatekeeper"
@@ -65,6 +66,8 @@ type HostDetails struct {
 	Address string // internal
 	Held    *host.BusyError
 	Files   gatekeeper.Host
+
+	ChangeLog *changelog.State // set for a master, if the inventory has a log
 
 	APIServerAge  time.Duration
 	Late          bool // one of Unchecked got no answer in time

@@ -17,6 +17,7 @@ type Verdict struct {
 	Operations []quorum.Decision
 	Zones      quorum.Zones
 	Backups    *Backups
+	ChangeLog  []SafeChange
 
 	Expiring       []facts.Host // whose first certificate is a problem
 	LocalFaults    []SharedFault

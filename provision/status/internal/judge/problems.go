@@ -61,6 +61,7 @@ func Cluster(st *facts.Cluster) Verdict {
 	c.restarts()
 	c.declaration()
 	c.backups()
+	c.changeLog()
 	c.renewals()
 	c.unfinished()
 	c.cordons()

@@ -172,6 +172,7 @@ func (c *hostChecks) daemons(ctx context.Context, h host.Reader) {
 	if c.ih.Role == inventory.RoleControlPlane {
 		c.check("its static pods", func() error { return c.staticPods(ctx, h) })
 		c.check("its backup schedule", func() (err error) { st.Schedule, err = readScheduleStatus(ctx, h); return err })
+		c.changeLog(ctx, h)
 		c.check("what its controllers have loaded", func() (err error) { st.Unloaded, err = unloadedCertificates(ctx, c.ih, h); return err })
 	}
 	c.renewal(ctx, h)

@@ -1,0 +1,78 @@
+package changelog
+
+import (
+	"context"
+	"errors"
+	"io/fs"
+	"os"
+	"path/filepath"
+)
+
+// Directory is a Location on this machine.
+type Directory string
+
+func (d Directory) path(name string) string {
+	return filepath.Join(string(d), filepath.FromSlash(name))
+}
+
+// ListNames implements Location.
+func (d Directory) ListNames(_ context.Context, dir string) ([]string, error) {
+	entries, err := os.ReadDir(d.path(dir))
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil, nil
+	}
+	var names []string
+	for _, e := range entries {
+		names = append(names, e.Name())
+	}
+	return names, err
+}
+
+// ReadFile implements Location.
+func (d Directory) ReadFile(_ context.Context, name string) ([]byte, error) {
+	return os.ReadFile(d.path(name))
+}
+
+// WriteFile implements Location. The file survives a loss of power.
+func (d Directory) WriteFile(_ context.Context, name string, data []byte) error {
+	return writeFile(d.path(name), data, true)
+}
+
+// RemoveFile implements Location. It also removes the directories of the group and the history, once they are empty.
+func (d Directory) RemoveFile(_ context.Context, name string) error {
+	file := d.path(name)
+	if err := os.Remove(file); err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return err
+	}
+	if group := filepath.Dir(file); os.Remove(group) == nil {
+		_ = os.Remove(filepath.Dir(group)) // fails while it has other groups
+	}
+	return nil
+}
+
+const partSuffix = ".part"
+
+// writeFile replaces a file atomically.
+func writeFile(file string, data []byte, durable bool) error {
+	if err := os.MkdirAll(filepath.Dir(file), 0o700); err != nil {
+		return err
+	}
+	f, err := os.OpenFile(file+partSuffix, os.O_CREATE|os.O_TRUNC|os.O_WRONLY, 0o600)
+	if err != nil {
+		return err
+	}
+	if _, err = f.Write(data); err == nil && durable {
+		err = f.Sync()
+	}
+	if err = errors.Join(err, f.Close()); err != nil {
+		return errors.Join(err, os.Remove(f.Name()))
+	}
+	if err := os.Rename(f.Name(), file); err != nil || !durable {
+		return err
+	}
+	dir, err := os.Open(filepath.Dir(file))
+	if err != nil {
+		return err
+	}
+	return errors.Join(dir.Sync(), dir.Close())
+}

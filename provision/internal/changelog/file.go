@@ -1,0 +1,232 @@
+package changelog
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"path"
+	"regexp"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/ha-install/ha-install/provision/backup"
+	"github.com/ha-install/ha-install/provision/quorum"
+)
+
+// History names one line of revisions. A restore or recovery begins another, with a new cluster ID. The CA
+// set tells apart installs on the same addresses, whose IDs are equal.
+type History string
+
+// NewHistory takes etcd's cluster ID and the fingerprint of the CA set.
+func NewHistory(cluster quorum.MemberID, caSHA256 string) History {
+	return History(fmt.Sprintf("%s-%.12s", cluster, caSHA256))
+}
+
+// HistoryOf returns the history of a backup.
+func HistoryOf(m backup.Manifest) History { return NewHistory(m.ClusterID, m.CASHA256) }
+
+// ClusterID returns etcd's cluster ID, which a rotation of the CAs keeps.
+func (h History) ClusterID() string {
+	id, _, _ := strings.Cut(string(h), "-")
+	return id
+}
+
+// Location stores files. Names have slashes, and begin with the cluster's name.
+type Location interface {
+	// ListNames returns the files and directories in dir, or none if dir is missing.
+	ListNames(ctx context.Context, dir string) ([]string, error)
+	ReadFile(ctx context.Context, name string) ([]byte, error)
+	// WriteFile creates a file atomically, which only its owner can read.
+	WriteFile(ctx context.Context, name string, data []byte) error
+	RemoveFile(ctx context.Context, name string) error
+}
+
+// File is one or more consecutive segments, which never change. Its path is
+// CLUSTER/log/HISTORY/GROUP/FIRST-LAST-TIME.log.
+type File struct {
+	Path        string
+	History     History
+	First, Last int64
+	Time        time.Time // when Last was seen
+}
+
+const (
+	logDir     = "log"
+	timeLayout = "20060102T150405.000Z"
+	// groupSize is the number of revisions in a directory. A master lists the newest files every minute, and
+	// must not get the names of a month.
+	groupSize = 100_000
+)
+
+var fileName = regexp.MustCompile(`^(\d{12,18})-(\d{12,18})-(\d{8}T\d{6}\.\d{3}Z)\.log$`)
+
+func historyDir(cluster string, h History) string { return path.Join(cluster, logDir, string(h)) }
+
+func newFile(cluster string, h History, first, last int64, at time.Time) File {
+	name := fmt.Sprintf("%012d/%012d-%012d-%s.log", last/groupSize*groupSize, first, last, at.UTC().Format(timeLayout))
+	return File{path.Join(historyDir(cluster, h), name), h, first, last, at}
+}
+
+func parseFile(h History, file string) (File, bool) {
+	parts := fileName.FindStringSubmatch(path.Base(file))
+	if parts == nil {
+		return File{}, false
+	}
+	first, _ := strconv.ParseInt(parts[1], 10, 64) // 18 digits fit
+	last, _ := strconv.ParseInt(parts[2], 10, 64)
+	at, err := time.Parse(timeLayout, parts[3])
+	return File{file, h, first, last, at}, err == nil && first <= last
+}
+
+// List returns the files of all histories of a cluster.
+func List(ctx context.Context, at Location, cluster string) ([]File, error) {
+	dirs, err := at.ListNames(ctx, path.Join(cluster, logDir))
+	if err != nil {
+		return nil, err
+	}
+	var all []File
+	for _, dir := range dirs {
+		name, _, _ := strings.Cut(dir, ".") // a log that was moved aside has a suffix
+		if !strings.Contains(name, "-") {
+			continue
+		}
+		files, err := listDir(ctx, at, path.Join(cluster, logDir, dir), History(name), 0)
+		if err != nil {
+			return nil, err
+		}
+		all = append(all, files...)
+	}
+	return all, nil
+}
+
+// listAfter returns the files of a history that end after a revision.
+func listAfter(ctx context.Context, at Location, cluster string, h History, after int64) ([]File, error) {
+	return listDir(ctx, at, historyDir(cluster, h), h, after)
+}
+
+// listDir sorts by the first revision, and then the longest first.
+func listDir(ctx context.Context, at Location, dir string, h History, after int64) ([]File, error) {
+	groups, err := at.ListNames(ctx, dir)
+	if err != nil {
+		return nil, err
+	}
+	var all []File
+	for _, group := range groups {
+		if start, err := strconv.ParseInt(group, 10, 64); err != nil || start+groupSize <= after {
+			continue
+		}
+		names, err := at.ListNames(ctx, path.Join(dir, group))
+		if err != nil {
+			return nil, err
+		}
+		for _, name := range names {
+			if f, ok := parseFile(h, path.Join(dir, group, name)); ok && f.Last > after {
+				all = append(all, f)
+			}
+		}
+	}
+	slices.SortFunc(all, byRevision)
+	return all, nil
+}
+
+func byRevision(a, b File) int {
+	return cmp.Or(cmp.Compare(a.First, b.First), cmp.Compare(b.Last, a.Last))
+}
+
+// segments checks a file's contents against their checksums and its name. The name reveals a file that was cut
+// between two segments.
+func (f File) segments(data []byte) ([]segment, error) {
+	var all []segment
+	last := f.First - 1
+	for len(data) > 0 {
+		s, rest, err := cutSegment(data)
+		switch {
+		case err != nil:
+			return nil, err
+		case s.History != f.History:
+			return nil, fmt.Errorf("%w: it belongs to another history, %s", errDamaged, s.History)
+		case s.First != last+1 || s.Last < s.First:
+			return nil, fmt.Errorf("%w: it has revisions %d to %d where %d is due", errDamaged, s.First, s.Last, last+1)
+		}
+		all, data, last = append(all, s), rest, s.Last
+	}
+	if last != f.Last {
+		return nil, fmt.Errorf("%w: it ends at revision %d, not %d", errDamaged, last, f.Last)
+	}
+	return all, nil
+}
+
+// visitSegments visits the revisions in a range, and unpacks only the segments that have some.
+func visitSegments(segments []segment, from, to int64, visit func(header, Revision) error) error {
+	for _, s := range segments {
+		if s.Last < from || s.First > to {
+			continue
+		}
+		revisions, err := s.revisions()
+		if err != nil {
+			return err
+		}
+		for _, r := range revisions[max(from-s.First, 0) : min(to, s.Last)-s.First+1] {
+			if err := visit(s.header, r); err != nil {
+				return err
+			}
+		}
+	}
+	return nil
+}
+
+// clockSlack is how far the clock that timed a backup may be from the masters' clocks.
+const clockSlack = 15 * time.Minute
+
+// Follows reports whether the file has changes that came after a backup. Revisions alone do not prove that: they
+// repeat if a cluster is installed again with its addresses and CAs. A member without quorum may lag by any time.
+func (f File) Follows(base backup.Manifest) bool {
+	inTime := !base.Quorum || f.Time.After(base.Time.Add(-clockSlack))
+	return f.History == HistoryOf(base) && f.Last > base.Snapshot.Revision && inTime
+}
+
+// obsolete reports whether a file's base has been pruned from the backups of its location. The file stays if its
+// base may still be on the way.
+func (f File) obsolete(bases []backup.Manifest) bool {
+	if len(bases) == 0 || slices.ContainsFunc(bases, f.Follows) {
+		return false
+	}
+	own := slices.DeleteFunc(slices.Clone(bases), func(m backup.Manifest) bool { return HistoryOf(m) != f.History })
+	if len(own) > 0 {
+		return slices.ContainsFunc(own, func(m backup.Manifest) bool { return m.Time.After(f.Time) })
+	}
+	return !slices.ContainsFunc(bases, func(m backup.Manifest) bool { return m.Time.Before(f.Time) })
+}
+
+// Prune removes those of the files that follow none of the backups at their location.
+func Prune(ctx context.Context, at Location, files []File, backups []backup.Entry) error {
+	bases, err := basesOf(backups)
+	if err != nil {
+		return err
+	}
+	for _, f := range files {
+		if !f.obsolete(bases) {
+			continue
+		}
+		if err := at.RemoveFile(ctx, f.Path); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// basesOf fails for an unreadable manifest, whose backup may need any file.
+func basesOf(backups []backup.Entry) ([]backup.Manifest, error) {
+	var bases []backup.Manifest
+	for _, e := range backups {
+		if e.Err != nil {
+			return nil, fmt.Errorf("the log is kept whole until %s is repaired or removed: %w", e.Path, e.Err)
+		}
+		if e.Manifest.Derived == nil {
+			bases = append(bases, e.Manifest)
+		}
+	}
+	return bases, nil
+}

@@ -1,0 +1,175 @@
+package changelog
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"errors"
+	"slices"
+	"sync"
+	"time"
+
+	clientv3 "go.etcd.io/etcd/client/v3"
+
+	"github.com/ha-install/ha-install/inventory/redact"
+)
+
+// Master is what a master's files say about the cluster.
+type Master struct {
+	CASHA256   string
+	Kubernetes string // the version of its API server
+	// Setup is a digest of what a backup holds beside the data: the keys, the CAs and the minor version.
+	Setup string
+}
+
+// Recorder keeps the log of one master, and sends it to the destinations.
+type Recorder struct {
+	Cluster   string
+	Directory Directory
+	StateFile string
+	// Connect returns a client of this master's member. It is called again after each failure, and so
+	// gets renewed certificates.
+	Connect func(context.Context) (*clientv3.Client, error)
+	Master  func(context.Context) Master
+	// Shortage returns the number of bytes that Directory's disk should have free, and has not.
+	Shortage     func() (int64, error)
+	Destinations []Destination
+	Tell         func(string)
+	// Interval is the time between two segments. All other times are multiples of it. The default is five seconds.
+	Interval time.Duration
+
+	mu    sync.Mutex
+	state State
+	rank  int // of this master among the members
+	forks int // counts the logs that were moved aside
+}
+
+const defaultInterval = 5 * time.Second
+
+// Run records until ctx ends. It outlives every failure, and reports it in the state file.
+func (r *Recorder) Run(ctx context.Context) {
+	r.Interval = cmp.Or(r.Interval, defaultInterval)
+	r.state, _ = ReadState(r.StateFile) // without it, the recorder asks for a new base
+	before := r.state.Copies
+	r.state.Copies = make([]Copy, len(r.Destinations))
+	for i, to := range r.Destinations {
+		r.state.Copies[i].Place = to.Name
+		if known := slices.IndexFunc(before, func(c Copy) bool { return c.Place == to.Name }); known >= 0 {
+			r.state.Copies[i] = before[known]
+		}
+	}
+	r.removeDrafts()
+	var all sync.WaitGroup
+	for i, to := range r.Destinations {
+		all.Go(func() { (&shipper{Recorder: r, to: to, index: i}).run(ctx) })
+	}
+	all.Go(func() { r.keepUp(ctx) })
+	for ctx.Err() == nil {
+		err := r.record(ctx)
+		if ctx.Err() == nil && !errors.Is(err, errWatchAgain) {
+			r.report(func(s *State) *string { return &s.Err }, err)
+			pause(ctx, r.Interval/2)
+		}
+	}
+	all.Wait()
+}
+
+func pause(ctx context.Context, d time.Duration) {
+	timer := time.NewTimer(d)
+	defer timer.Stop()
+	select {
+	case <-ctx.Done():
+	case <-timer.C:
+	}
+}
+
+// update changes the state and its file. Only the need for a base must survive a loss of power.
+func (r *Recorder) update(change func(*State)) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	before := r.state
+	change(&r.state)
+	data, err := json.Marshal(r.state)
+	if err == nil {
+		err = writeFile(r.StateFile, append(redact.Bytes(data), '\n'), r.state.Missing != before.Missing)
+	}
+	if err != nil {
+		r.Tell(err.Error())
+	}
+}
+
+// report sets or clears one of the state's errors. It tells each error once, however long it lasts.
+func (r *Recorder) report(field func(*State) *string, err error) {
+	text := ""
+	if err != nil {
+		text = err.Error()
+	}
+	r.update(func(s *State) {
+		if text != "" && text != *field(s) {
+			r.Tell(text)
+		}
+		*field(s) = text
+	})
+}
+
+// recording identifies the log that the recorder writes to.
+type recording struct {
+	history History // empty before the first
+	forks   int
+}
+
+func (r *Recorder) current() (now recording, rank int) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return recording{r.state.History, r.forks}, r.rank
+}
+
+// read returns the bytes and segments of an own file. It removes a damaged one, which leaves a gap.
+func (r *Recorder) read(ctx context.Context, f File) ([]byte, []segment, error) {
+	data, err := r.Directory.ReadFile(ctx, f.Path)
+	if err != nil {
+		return nil, nil, err
+	}
+	segments, damage := f.segments(data)
+	if damage == nil {
+		return data, segments, nil
+	}
+	r.Tell("warning: removed " + r.Directory.path(f.Path) + ": " + damage.Error())
+	r.update(func(s *State) { s.Missing = max(s.Missing, f.Last) })
+	return nil, nil, cmp.Or(r.Directory.RemoveFile(ctx, f.Path), damage)
+}
+
+// joinedBytes is the size at which a joined file ends.
+const joinedBytes = 32 << 20
+
+// join joins consecutive own files, and calls put for each result. It leaves out a file that another one contains.
+func (r *Recorder) join(ctx context.Context, files []File, put func(File, []byte) error) error {
+	var joined File
+	var data []byte
+	for _, f := range files {
+		if f.Last <= joined.Last {
+			continue
+		}
+		part, _, err := r.read(ctx, f)
+		if errors.Is(err, errDamaged) {
+			continue
+		}
+		if err != nil {
+			return err
+		}
+		if len(data) > 0 && (f.First != joined.Last+1 || len(data) >= joinedBytes) {
+			if err := put(joined, data); err != nil {
+				return err
+			}
+			data = nil
+		}
+		if len(data) == 0 {
+			joined.First = f.First
+		}
+		joined, data = newFile(r.Cluster, f.History, joined.First, f.Last, f.Time), append(data, part...)
+	}
+	if len(data) == 0 {
+		return nil
+	}
+	return put(joined, data)
+}
