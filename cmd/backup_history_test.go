@@ -120,3 +120,28 @@ func TestDeletionsInABackup(t *testing.T) {
 		}
 	}
 }
+
+// The trial may run at production's addresses, in a network of its own.
+func TestATrialLeavesProductionsDestinationAlone(t *testing.T) {
+	there := t.TempDir()
+	file, _ := copyTo(t, sshd.New(t, sshd.Options{}), there)
+	here := filepath.Join(filepath.Dir(file), "backups")
+	var production []string
+	for i, dir := range []string{there, there, here} {
+		production = append(production, putBackupOf(t, dir, time.Now().Add(-time.Duration(1+i)*time.Hour), backup.Manifest{ClusterID: 1}))
+	}
+	putBackupOf(t, here, time.Now(), backup.Manifest{ClusterID: 2}, snapdb.Object{Key: []byte("/registry" + backup.TrialKey), Value: []byte("{}")})
+	for _, args := range [][]string{{"backup", "copy", file}, {"backup", "prune", "--keep", "1", file}} {
+		if code, out, errOut := run(t, "", args...); code != 0 || !strings.Contains(errOut, "trial restore") {
+			t.Errorf("%q: exit %d\n%s%s", args, code, out, errOut)
+		}
+	}
+	if all, err := backup.In(there, "prod").List(); err != nil || len(all) != 2 {
+		t.Errorf("the destination has %d backups, %v", len(all), err)
+	}
+	for _, path := range production {
+		if err := backup.Read(path).Err; err != nil {
+			t.Error(err)
+		}
+	}
+}

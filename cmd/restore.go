@@ -50,13 +50,17 @@ deletes the old Nodes before any host joins, so their pods are recreated on the 
 hosts. A backup does not include data that pods stored on the lost hosts' disks.
 Until their pods run, admission webhooks do not see the requests of the install.
 
+--trial restores to spare hosts while the cluster goes on running elsewhere, out of their
+reach. Only the system's own pods start, until a namespace gets the label
+ha-install.io/trial=run. Webhooks fail open, and no backup is sent to S3 or SFTP.
+
 If a restore is interrupted, run the same command again to finish it. Until then,
 most other verbs refuse to run.`
 
 func newRestore() *cobra.Command {
 	var flags rebuildFlags
 	var from string
-	var again bool
+	var again, trial bool
 	var at backupcmd.MomentFlag
 	c := cli.InventoryArg(&cobra.Command{
 		Use:   "restore INVENTORY --from BACKUP",
@@ -75,6 +79,7 @@ func newRestore() *cobra.Command {
 	c.Flags().StringVar(&from, "from", "", "the backup's directory or name, or the URL of a copy; one on the masters is restored from there")
 	_ = c.MarkFlagDirname("from") // cannot fail: the flag exists
 	c.Flags().BoolVar(&again, "again", false, "restore even if this backup was already restored")
+	c.Flags().BoolVar(&trial, "trial", false, "restore to spare hosts as a trial: start no workloads, and send no backups to production's destinations")
 	c.RunE = func(c *cobra.Command, args []string) error {
 		if from == "" && !at.Given() {
 			return &exitcode.UsageError{Err: errors.New("--from is missing: name the backup to restore; `ha-install backup list INVENTORY` lists the backups")}
@@ -99,7 +104,7 @@ func newRestore() *cobra.Command {
 			}
 			from = derived.Path
 		}
-		if err := nameSource(c, cluster, base, from, &o); err != nil {
+		if err := nameSource(c, cluster, base, from, trial, &o); err != nil {
 			return err
 		}
 		return flags.rebuild(c, cluster, base, args, "discards everything written to the cluster since the backup",
@@ -109,7 +114,7 @@ func newRestore() *cobra.Command {
 }
 
 // nameSource puts the backup into o. It fetches a copy, unless that can be restored from the master that has it.
-func nameSource(c *cobra.Command, cluster *inventory.Cluster, base, from string, o *restore.Options) (err error) {
+func nameSource(c *cobra.Command, cluster *inventory.Cluster, base, from string, trial bool, o *restore.Options) (err error) {
 	o.From = backupcmd.Resolve(o.Backup.Directory, cluster.Metadata.Name, from)
 	fetch := sync.OnceValues(func() (string, error) {
 		r, err := new(backupcmd.CopyFlags).Fetch(c, cluster, base, from, o.Backup.Directory, o.Expected)
@@ -118,10 +123,16 @@ func nameSource(c *cobra.Command, cluster *inventory.Cluster, base, from string,
 		}
 		return r.Path, nil
 	})
-	if strings.HasPrefix(from, "masters://") {
+	if strings.HasPrefix(from, "masters://") && !trial {
 		o.Fetch = fetch
 	} else if strings.Contains(from, "://") {
 		o.From, err = fetch()
 	}
+	if err != nil || !trial {
+		return err
+	}
+	want := o.Expected
+	want.Cluster = cluster.Metadata.Name
+	o.From, err = restore.ForTrial(c.Context(), o.From, o.Backup.Directory, want)
 	return err
 }

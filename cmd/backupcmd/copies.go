@@ -113,11 +113,7 @@ location that lacks it. It reads existing copies and compares them with the back
 		if err != nil {
 			return err
 		}
-		r, err := backup.Verify(c.Context(), e.Path, backup.Expected{Cluster: f.cluster.Metadata.Name})
-		if err == nil {
-			err = r.Err()
-		}
-		if err != nil {
+		if err := verifyToCopy(c, e, f.cluster); err != nil {
 			return err
 		}
 		s, end := connectForCopies(c.Context(), f.cluster, f.base, o)
@@ -133,6 +129,17 @@ location that lacks it. It reads existing copies and compares them with the back
 		return err
 	}
 	return c
+}
+
+func verifyToCopy(c *cobra.Command, e backup.Entry, cluster *inventory.Cluster) error {
+	r, err := backup.Verify(c.Context(), e.Path, backup.Expected{Cluster: cluster.Metadata.Name})
+	if err != nil {
+		return err
+	}
+	if e.Manifest.Snapshot.Trial {
+		fmt.Fprintln(c.ErrOrStderr(), snapshot.TrialNotice)
+	}
+	return r.Err()
 }
 
 func inventoryThenNothing(_ *cobra.Command, args []string, _ string) ([]string, cobra.ShellCompDirective) {

@@ -39,7 +39,25 @@ func (u *deletionSearch) listed(ctx context.Context) (source, error) {
 	if err == nil {
 		u.tell("the history is kept in the backup " + u.live.Path)
 	}
-	return s, err
+	if !u.cluster.Spec.Backup.Log {
+		return s, err
+	}
+	logged, unread := u.loggedDay(ctx)
+	if unread != nil {
+		u.tell("warning: " + logName + " cannot be read: " + unread.Error())
+		return s, err
+	}
+	// The log is a few seconds behind the cluster.
+	var newest int64
+	for _, d := range logged.past.Deletions {
+		newest = d.Revision
+	}
+	for _, d := range s.past.Deletions {
+		if d.Revision > newest {
+			logged.past.Deletions = append(logged.past.Deletions, d)
+		}
+	}
+	return logged, nil
 }
 
 func (u *deletionSearch) listDeleted(ctx context.Context, out io.Writer, output string) error {

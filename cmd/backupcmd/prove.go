@@ -89,7 +89,9 @@ func (p *proofRun) candidates() (all []candidate) {
 		end()
 	}
 	for _, e := range p.set.all {
-		all = append(all, candidate{Entry: e, place: p.set.directory})
+		if m := e.Manifest; p.set.cluster == nil || !m.Snapshot.Trial && m.Derived == nil { // those prove nothing about the cluster's backups
+			all = append(all, candidate{Entry: e, place: p.set.directory})
+		}
 	}
 	slices.SortStableFunc(all, func(a, b candidate) int { return cmp.Compare(b.Name(), a.Name()) })
 	return all
@@ -149,7 +151,9 @@ func (p *proofRun) run() (err error) {
 	if err != nil {
 		return err
 	}
-	p.boot.Backup = backup.Read(r.Path)
+	if p.boot.Backup, err = p.addLog(backup.Read(r.Path), dir); err != nil {
+		return err
+	}
 	booted, err := testRestore(p.c, p.boot)
 	if err != nil {
 		return err

@@ -93,6 +93,10 @@ func newBackupPrune() *cobra.Command {
 		if err != nil {
 			return err
 		}
+		if local, _ := store.List(); owner.InTrial(local) { // the plan has read the store
+			fmt.Fprintln(c.ErrOrStderr(), "the newest backup of these masters is from a trial restore, so production's destinations are left alone")
+			elsewhere = elsewhere.OnMastersOnly()
+		}
 		rows, err := prune(store, fates, dry)
 		copied, failed := pruneCopies(c, cluster, base, owner, elsewhere, rule, dry)
 		err = errors.Join(err, failed)

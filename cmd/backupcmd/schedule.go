@@ -26,6 +26,8 @@ in the inventory:
       log: true                # record every change in between, for restore --at
       recipients: [age1...]    # who can decrypt the cluster's keys in them
 
+"keep" counts backups, not time: with 6h and 7, a backup is deleted after 42 hours.
+
 The masters take turns: one master takes each backup that is due. If it is down or
 fails, the next one takes over. That master holds an etcd lease, using its own
 member and certificate, and records the finished backup in etcd. No backup is

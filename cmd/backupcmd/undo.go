@@ -54,7 +54,7 @@ func (f *ObjectFlags) Select(c *cobra.Command, cluster *inventory.Cluster, base 
 	if err != nil {
 		return s, err
 	}
-	for _, try := range []func(context.Context) (*Selected, error){u.inCluster, u.inFrom, u.inRecentBackups} {
+	for _, try := range []func(context.Context) (*Selected, error){u.inCluster, u.inLog, u.inFrom, u.inRecentBackups} {
 		found, err := try(c.Context())
 		if err != nil {
 			return s, err
@@ -252,6 +252,10 @@ func (u *deletionSearch) in(ctx context.Context, s source) (*Selected, error) {
 	}
 	if o.Values, err = undo.Extract(ctx, history, s.prefix); err != nil {
 		return nil, err
+	}
+	if err := undo.Check(o.Values, s.prefix); err != nil {
+		u.miss(s.String(), err.Error())
+		return nil, nil
 	}
 	set, err := u.boot(u.c, u.cluster, u.base, o, undo.Selection())
 	if missing, is := errors.AsType[*objects.MissingError](err); is { // an object of that name was deleted, but of another kind

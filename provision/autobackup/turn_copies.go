@@ -102,7 +102,7 @@ func (t ScheduledRun) copyMissing(ctx context.Context, view schedule.View, cfg *
 	}
 	name := filepath.Base(own[0].Path)
 	if s.Sent != nil && s.Sent.Backup == name {
-		c := scheduledCopier{ScheduledRun: t, view: view}
+		c := scheduledCopier{ScheduledRun: t, view: view, made: own[0].Manifest}
 		all := c.destinations()
 		s.Sent.Copies = slices.DeleteFunc(s.Sent.Copies, func(at schedule.Copy) bool { // locations that are no longer configured
 			return !slices.ContainsFunc(all, func(to snapshot.CopyDestination) bool { return to.Name == at.Place })
@@ -119,7 +119,11 @@ func (t ScheduledRun) copyMissing(ctx context.Context, view schedule.View, cfg *
 // other voter, according to a quorum read of etcd.
 func (c *scheduledCopier) destinations() []snapshot.CopyDestination {
 	var all []snapshot.CopyDestination
-	for _, to := range c.Config.Copies {
+	configured := c.Config.Copies
+	if c.made.Snapshot.Trial {
+		configured = onMastersOnly(configured)
+	}
+	for _, to := range configured {
 		at, err := to.Place()
 		if err == nil && at.Scheme == inventory.CopyMasters {
 			for _, v := range c.view.Voters {

@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"hash/crc32"
 	"slices"
+	"strings"
 
 	"go.etcd.io/bbolt"
 	"go.etcd.io/etcd/api/v3/mvccpb"
@@ -26,6 +27,8 @@ type Contents struct {
 	Members   []quorum.MemberID `json:"members"` // from the members bucket, sorted
 	// EncryptedWith names the keys that its Secrets and other encrypted objects need, sorted.
 	EncryptedWith []string `json:"encryptedWith,omitempty"`
+	// Trial means that its cluster is a trial restore. Such a backup is not sent to production's destinations.
+	Trial bool `json:"trial,omitempty"`
 }
 
 // The buckets and keys of etcd's database that are read here
@@ -169,9 +172,10 @@ func (c *Contents) readKeys(ctx context.Context, tx *bbolt.Tx, at *quorum.Hash) 
 		return nil
 	})
 	c.Revision = last.main
-	for _, s := range keys {
+	for key, s := range keys {
 		if !s.gone {
 			c.Keys++
+			c.Trial = c.Trial || strings.HasSuffix(key, TrialKey)
 		}
 		if s.key != "" && !slices.Contains(c.EncryptedWith, s.key) {
 			c.EncryptedWith = append(c.EncryptedWith, s.key)

@@ -49,7 +49,18 @@ func (o Owner) histories(all []Entry) (ids []quorum.MemberID) {
 }
 
 // Past selects the backups of every history that ran on the masters. all is sorted newest first.
-func (o Owner) Past(all []Entry) func(Manifest) bool { return o.selects(o.histories(all)) }
+// A trial's backups and production's never count together, even if both ran at the same addresses.
+func (o Owner) Past(all []Entry) func(Manifest) bool {
+	trial := o.InTrial(all)
+	alike := slices.DeleteFunc(slices.Clone(all), func(e Entry) bool { return e.Manifest.Snapshot.Trial != trial })
+	return o.selects(o.histories(alike))
+}
+
+// InTrial reports whether the newest backup from the masters is that of a trial restore.
+func (o Owner) InTrial(all []Entry) bool {
+	i := slices.IndexFunc(all, func(e Entry) bool { return e.Err == nil && e.Manifest.RanOn(o.Masters) })
+	return i >= 0 && all[i].Manifest.Snapshot.Trial
+}
 
 // Current selects only those of the newest. It is for a place that others can write to: spare hosts in a network
 // of their own may have the same addresses, and their backups must not displace these.

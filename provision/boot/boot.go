@@ -168,7 +168,11 @@ func (d *drill) restore(ctx context.Context) error {
 	}
 	d.Tell(fmt.Sprintf("restoring %s into %s", units.Bytes(d.Backup.Manifest.Snapshot.Bytes), d.dir.path))
 	began := time.Now()
-	p, err := start(d.dir, "etcdutl", "snapshot", "restore", filepath.Join(d.Backup.Path, backup.SnapshotFile),
+	file, err := filepath.Abs(filepath.Join(d.Backup.Path, backup.SnapshotFile)) // etcdutl runs in the scratch directory
+	if err != nil {
+		return err
+	}
+	p, err := start(d.dir, "etcdutl", "snapshot", "restore", file,
 		"--data-dir", d.dir.at("data"), "--name", "boot", "--initial-cluster", "boot=https://127.0.0.1:1", "--initial-advertise-peer-urls", "https://127.0.0.1:1")
 	if err == nil {
 		err = p.wait(ctx)
@@ -198,6 +202,11 @@ func (d *drill) startEtcd(ctx context.Context) error {
 // startAPI starts an API server that trusts only the throwaway CA. Webhooks are
 // disabled, because their pods do not run here.
 func (d *drill) startAPI(ctx context.Context) error {
+	const plugins = "MutatingAdmissionWebhook,ValidatingAdmissionWebhook,MutatingAdmissionPolicy,ValidatingAdmissionPolicy"
+	return d.startAPIWith(ctx, []string{"--disable-admission-plugins", plugins})
+}
+
+func (d *drill) startAPIWith(ctx context.Context, admission []string) error {
 	k := d.keys
 	host, port, err := net.SplitHostPort(k.api)
 	if err != nil {
@@ -214,13 +223,12 @@ func (d *drill) startAPI(ctx context.Context) error {
 		"--client-ca-file", k.ca, "--authorization-mode", "RBAC", "--anonymous-auth=false", "--cert-dir", d.dir.path,
 		"--service-account-issuer", "https://boot.invalid", "--service-account-key-file", k.key, "--service-account-signing-key-file", k.key,
 		"--service-cluster-ip-range", "10.96.0.0/12", "--endpoint-reconciler-type", "none",
-		"--disable-admission-plugins", "MutatingAdmissionWebhook,ValidatingAdmissionWebhook,MutatingAdmissionPolicy,ValidatingAdmissionPolicy",
 		"--profiling=false", "--v", "1",
 		// One listing needs no cache. The API server also waits a minute for a cache that
 		// it cannot fill, such as Secrets without their key.
 		"--watch-cache=false",
 	}
-	args = append(args, d.settings...)
+	args = slices.Concat(args, admission, d.settings)
 	if d.encryption != "" {
 		args = append(args, "--encryption-provider-config", d.encryption)
 	}

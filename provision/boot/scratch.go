@@ -33,6 +33,10 @@ func newScratch(in string) (*scratch, error) {
 	if in == "" {
 		in = os.TempDir()
 	}
+	in, err := filepath.Abs(in) // the programs run in the new directory
+	if err != nil {
+		return nil, err
+	}
 	left, err := filepath.Glob(filepath.Join(in, scratchPrefix+"*"))
 	if err != nil {
 		return nil, err

@@ -111,6 +111,10 @@ func (r *InPlace) Begin(ctx context.Context) (err error) {
 	} else {
 		r.Note = r.newNote(notes, cluster)
 	}
+	// A resumed run has been checked, and current data is what the cluster has.
+	if err := checkTrial(r.Source.Manifest.Snapshot.Trial, r.Seen); err != nil && !r.Resumed && !r.SourceIsCurrent {
+		return err
+	}
 	if err := checkRestorable(r.Cluster, r.Source, r.Seen, r.Note.Token); err != nil {
 		return err
 	}

@@ -252,6 +252,9 @@ func (r *newHostsRestore) summary() string {
 	fmt.Fprintf(&b, "\nlost     %s", r.Note.Loss)
 	fmt.Fprintf(&b, "\nlink     this machine sends up to %s of data, compressed, besides the software", units.Bytes(r.Source.Size))
 	fmt.Fprintf(&b, "\nnodes    %s from the backup will be deleted, and the new hosts register themselves; backups do not include pod data on local disks", strings.Join(slices.Sorted(maps.Keys(r.oldCluster.Nodes)), ", "))
+	if m.Snapshot.Trial {
+		return b.String() + "\n" + trialSummary
+	}
 	if old := oldMemberAddresses(r.Cluster, m); len(old) > 0 {
 		fmt.Fprintf(&b, "\nwarning  the old masters (%s) have to stay off: they would serve a cluster with the same CA", strings.Join(old, ", "))
 	}

@@ -242,7 +242,11 @@ func (r *newHostsRestore) report() phase.Phase {
 		fmt.Fprintf(&b, "restored  %s onto %s\nlost      %s\netcd      cluster %s, in the backup %s; revisions continue above %d",
 			r.Source.Dir, strings.Join(inventory.HostNames(r.Cluster.ControlPlanes()), ", "), n.Loss, n.After, clusterIDOrUnknown(r.Source.Manifest.ClusterID), n.Revision)
 		fmt.Fprintf(&b, "\nnodes     deleted the backup's Nodes: %s", strings.Join(slices.Sorted(maps.Keys(r.oldCluster.Nodes)), ", "))
-		b.WriteString("\nnext      keep the old hosts off; ha-install kubeconfig INVENTORY for the new endpoint; ha-install backup create INVENTORY")
+		if n.Manifest.Snapshot.Trial {
+			b.WriteString("\nnext      this is a trial: kubectl label namespace NAME ha-install.io/trial=run starts a workload, and ha-install reset INVENTORY ends it")
+		} else {
+			b.WriteString("\nnext      keep the old hosts off; ha-install kubeconfig INVENTORY for the new endpoint; ha-install backup create INVENTORY")
+		}
 		phase.TellData(ctx, b.String(), phase.Data{
 			"restore":      n,
 			"nodesRemoved": append([]string{}, slices.Sorted(maps.Keys(r.oldCluster.Nodes))...),

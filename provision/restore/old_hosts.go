@@ -7,6 +7,7 @@ import (
 	"errors"
 	"net"
 	"slices"
+	"strconv"
 	"strings"
 	"sync"
 	"time"
@@ -43,6 +44,9 @@ func (r *newHostsRestore) requireOldClusterOff(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+	if r.Source.Manifest.Snapshot.Trial {
+		return r.requireApartFromProduction(ctx, clusterCA, append(masters, kubelets...))
+	}
 	var all []error
 	if len(masters) > 0 {
 		all = append(all, &failure.ConflictError{
@@ -61,6 +65,27 @@ func (r *newHostsRestore) requireOldClusterOff(ctx context.Context) error {
 		})
 	}
 	return phase.Join(all...)
+}
+
+// requireApartFromProduction is requireOldClusterOff for a trial, whose origin goes on running. reached is what that has found.
+// The endpoint counts too: with production's, the trial's kubelets would join production.
+func (r *newHostsRestore) requireApartFromProduction(ctx context.Context, clusterCA *x509.CertPool, reached []string) error {
+	if !r.Resumed { // later the trial itself answers there
+		at := r.Cluster.Spec.Endpoint
+		served, err := r.probeOldCluster(ctx, []string{at.Host}, map[string]*x509.CertPool{strconv.Itoa(at.Port): clusterCA})
+		if err != nil {
+			return err
+		}
+		reached = append(reached, served...)
+	}
+	if len(reached) == 0 {
+		return nil
+	}
+	return &failure.ConflictError{
+		What: "the trial's hosts can reach the cluster that the backup is from",
+		Why:  strings.Join(reached, "; ") + ": both would have the same CA and keys, so each would accept the other's nodes and pods",
+		Run:  "put the spare hosts into a network of their own, or block those addresses in a firewall, and give the trial its own endpoint; then the same command again",
+	}
 }
 
 // probeOldCluster lists the addresses and ports where a master reaches the old cluster. ports

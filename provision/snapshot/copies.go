@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"path"
 	"path/filepath"
+	"slices"
 	"strings"
 	"sync"
 	"time"
@@ -36,6 +37,14 @@ func (o CopyOptions) OnMasters() bool {
 		}
 	}
 	return false
+}
+
+// OnMastersOnly returns the options without the locations outside the cluster.
+func (o CopyOptions) OnMastersOnly() CopyOptions {
+	o.To = slices.DeleteFunc(slices.Clone(o.To), func(c inventory.BackupCopy) bool {
+		return !strings.HasPrefix(c.To, string(inventory.CopyMasters)+"://")
+	})
+	return o
 }
 
 // CopyResult is the result of copying a backup to one location.
@@ -122,12 +131,19 @@ func (o CopyLocation) Use(ctx context.Context, do func(*copies.Place) error) err
 	return err
 }
 
+// TrialNotice says why CopyBackup leaves locations out.
+const TrialNotice = "the backup is from a trial restore, so it is not sent to production's destinations"
+
 // CopyBackup sends a complete backup to all locations in parallel and reads each copy
 // back. It calls tell as each copy finishes, and returns a *CopiesError if any failed.
 func CopyBackup(ctx context.Context, s *session.Session, dir string, o CopyOptions, tell func(CopyResult)) ([]CopyResult, error) {
 	e := backup.Read(dir)
 	if e.Err != nil {
 		return nil, fmt.Errorf("%s: %w", dir, e.Err)
+	}
+	if own := o.OnMastersOnly(); e.Manifest.Snapshot.Trial && len(own.To) < len(o.To) {
+		phase.Tell(ctx, TrialNotice)
+		o = own
 	}
 	var places []CopyDestination
 	for _, place := range copyLocations(s, o) {

@@ -39,6 +39,9 @@ func suites() map[string][]part {
 			{"charts of the last release", chartsOfTheLastRelease},
 			{"addons from a bundle", addonsFromABundle},
 			{"tenants through every verb", tenantsThroughEveryVerb},
+			{"the database is deleted", theDatabaseIsDeleted},
+			fresh,
+			{"undo without a backup", undoWithoutABackup},
 		},
 		"lived-in": {
 			fresh,

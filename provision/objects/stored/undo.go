@@ -121,6 +121,17 @@ func (u Undo) Extract(ctx context.Context, from History, prefix string) (map[str
 	})
 }
 
+// Check returns a *NotHeldError if a namespace among the extracted values is already being deleted. A log that begins
+// in the middle of a deletion does not show that, because it lacks the values from before.
+func (u Undo) Check(values map[string][]byte, prefix string) error {
+	for _, d := range u.deletions {
+		if m, _ := Metadata(values[prefix+"/namespaces/"+d.Name]); len(u.selection.Names) == 0 && m.DeletionTimestamp != nil {
+			return tooLate(d)
+		}
+	}
+	return nil
+}
+
 // deletionOf returns the deletion that decides an object's moment.
 func (u Undo) deletionOf(k Key) (Deletion, bool) {
 	if len(u.selection.Names) == 0 && k.Namespace != "" {

@@ -194,3 +194,22 @@ func TestKeysOfRandomObjects(t *testing.T) {
 		}
 	}
 }
+
+// A log has no values from before its start, so the first change that it shows may be in the middle of a deletion.
+func TestALogThatBeginsInADeletion(t *testing.T) {
+	selection := objects.Selection{Namespaces: []string{"shop"}}
+	for first, tooLate := range map[string]bool{"namespaces/shop": false, "~namespaces/shop": true} {
+		past, err := Scan(t.Context(), script(t, "tick ~namespaces/shop -namespaces/shop"), "/registry", 1, nil)
+		if err != nil {
+			t.Fatal(err)
+		}
+		undo, err := past.Undo(selection)
+		if err != nil {
+			t.Fatal(err)
+		}
+		values, err := undo.Extract(t.Context(), script(t, first), "/registry")
+		if late := undo.Check(values, "/registry"); err != nil || (late != nil) != tooLate {
+			t.Errorf("after %s: %v, %v", first, late, err)
+		}
+	}
+}
