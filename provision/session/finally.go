@@ -7,10 +7,10 @@ import (
 )
 
 // Finally sets the last work of the running workflow, and replaces an earlier one. Run calls it under the
-// lock, with the error of the steps or nil. A plan and a cancelled run do not call it.
-func (s *Session) Finally(work func(ctx context.Context, run *phase.Runner, failed error) error) {
+// lock, with the error of the steps or nil. A plan and a cancelled run do not call it; a plan ends with preview instead.
+func (s *Session) Finally(work func(ctx context.Context, run *phase.Runner, failed error) error, preview ...phase.Stage) {
 	if s.admission != nil {
-		s.admission.finally = work
+		s.admission.finally, s.admission.finalPreview = work, preview
 	}
 }
 

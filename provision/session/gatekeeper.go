@@ -19,12 +19,13 @@ import (
 // admission is shared by a session and its subsets.
 type admission struct {
 	gatekeeper.Admission
-	verb    string
-	whole   *Session
-	without []inventory.Host
-	outage  *Outage
-	finally func(context.Context, *phase.Runner, error) error // see Session.Finally
-	hosts   map[string]gatekeeper.Host                        // as they were read
+	verb         string
+	whole        *Session
+	without      []inventory.Host
+	outage       *Outage
+	finally      func(context.Context, *phase.Runner, error) error // see Session.Finally
+	finalPreview []phase.Stage
+	hosts        map[string]gatekeeper.Host // as they were read
 }
 
 // Admission returns what the gatekeeper has found for the running workflow. It is empty outside one.

@@ -202,6 +202,7 @@ func (w Workflow) planWith(ctx context.Context, s *Session, planner phase.Planne
 		}
 		stages = append(stages, rest...)
 	}
+	stages = append(stages, view.admission.finalPreview...)
 	planner.Dropouts = view
 	return newPlan(ctx, cmp.Or(job.Hosts, view).Cluster, job.Inputs, planner, stages)
 }

@@ -46,7 +46,30 @@ func FetchAtEnd(s *session.Session, o Options) {
 		}
 		deliver := func(ctx context.Context) error { return o.deliver(ctx, s, masters, failed == nil) }
 		return run.Run(ctx, []phase.Stage{phase.One(phase.Phase{Name: fetchPhase, Do: deliver})})
-	})
+	}, o.fetchPreview(s)...)
+}
+
+// fetchPreview is the last step for a plan.
+func (o Options) fetchPreview(s *session.Session) []phase.Stage {
+	if o.LeaveOnMasters {
+		return nil
+	}
+	fetches := []phase.Change{{Kind: phase.ChangeRun, Name: "the backup", Text: "moved from the masters to " + o.Directory}}
+	return []phase.Stage{phase.One(phase.Phase{
+		Name: fetchPhase, After: []string{"backup", "survivor", "rebuild"},
+		Done: func(ctx context.Context) (bool, error) {
+			masters, _ := onmasters.Survey(ctx, s, onmasters.KeptStore(s.Cluster)) // the run warns of a master that does not answer
+			return len(dueBackups(masters)) == 0, ctx.Err()
+		},
+		Do:      func(context.Context) error { return session.ErrReadOnly },
+		Explain: phase.Explains(fetches...),
+		Foresee: func(ctx context.Context, pending []string) (phase.State, []phase.Change, error) {
+			if len(s.Cluster.ControlPlanes()) == 1 && slices.Equal(pending, []string{"backup"}) && hasQuorum(ctx, s) {
+				return phase.AlreadyDone, nil, nil // an only master's backup is fetched before the change
+			}
+			return phase.ToChange, fetches, nil
+		},
+	})}
 }
 
 func hasQuorum(ctx context.Context, s *session.Session) bool {
