@@ -31,12 +31,16 @@ Afterwards, delete it from the inventory.
 If the old host takes a login and works, --with moves its work instead. That host may
 also be a worker. The new host joins first, and the old one is then drained, removed
 and cleaned, as by "ha-install remove". A pod with a local volume stops the run before
-any change. The flags for drains apply only to this case.
+any change.
 
 Without --with, the host keeps its name and addresses: it was reinstalled, or lost its
 etcd data. Its remaining cluster files are moved aside, never deleted, before its
 member is removed. A reinstalled host has a new SSH host key; put that in the
 inventory first.
+
+Without --with, a living worker gets a new container runtime, and so does a master
+whose containers fail. replace drains the node if it can, moves containerd's state
+aside, and brings software and images back. The Node and its local volumes stay.
 
 If several masters are lost, name them all in one command. --with then lists every host
 that joins, whether new or returning under its own name. replace removes all lost
@@ -44,10 +48,10 @@ members, one at a time, before the first join: no member is added while a voter 
 down. With fewer new hosts than lost ones, the cluster shrinks. With none, use
 "ha-install remove --dead". Name dead workers too; replace removes their Nodes.
 
-replace always checks quorum and saves a verified etcd snapshot, first on the masters (see
-"ha-install backup"). It removes the lost member by its ID and deletes its Node. The
-new host then joins as in apply: the balancers are updated, and a learner is added and
-promoted once it has caught up. Without quorum, replace changes nothing; use
+For a lost master, replace checks quorum and saves a verified etcd snapshot, first on the
+masters (see "ha-install backup"). It removes the lost member by its ID and deletes its
+Node. The new host then joins as in apply: the balancers are updated, and a learner is
+added and promoted once it has caught up. Without quorum, replace changes nothing; use
 "ha-install recover".
 
 A failure stops the run. Run the same command again to resume.`
@@ -65,7 +69,7 @@ func newReplace() *cobra.Command {
 	var f replaceFlags
 	c := cli.HostArg(&cobra.Command{
 		Use:   "replace INVENTORY HOST...",
-		Short: "Replace a lost master, or move a living host's work to a new one",
+		Short: "Replace a lost master, or a living host with a new one or with itself",
 		Long:  replaceHelp + "\n\n" + cli.InterruptHelp + "\n\n" + progress.EventHelp,
 		Example: `  ha-install replace --plan --with cp-4 inventory.yaml cp-2
   ha-install replace --with cp-4 inventory.yaml cp-2
@@ -108,6 +112,9 @@ func (f *replaceFlags) replace(c *cobra.Command, args []string) error {
 	if f.living.Old, f.living.With = lost, f.with; members.Living(c.Context(), cluster, base, cli.Dial(c.Context()), f.living) {
 		return f.handOver(c, args, cluster, base)
 	}
+	if len(f.with) == 0 && members.Decayed(c.Context(), cluster, base, cli.Dial(c.Context()), lost) {
+		return f.rebuild(c, args, cluster, base)
+	}
 	target, options, err := members.ReplaceTarget(cluster, lost, f.with)
 	if err != nil {
 		return err
@@ -131,6 +138,12 @@ func (f *replaceFlags) handOver(c *cobra.Command, args []string, cluster *invent
 	return f.approve.Run(c, args, approval.Task{
 		Workflow: members.HandOver(f.living), Cluster: cluster, Base: base, Flags: f.run, Unchanged: "nothing to replace: " + with + " already replaced " + old,
 	})
+}
+
+func (f *replaceFlags) rebuild(c *cobra.Command, args []string, cluster *inventory.Cluster, base string) error {
+	o := members.RebuildOptions{Hosts: args[1:], DrainTimeout: f.living.DrainTimeout, DeleteUnmanaged: f.living.DeleteUnmanaged, Workloads: f.living.Workloads}
+	f.approve.Hosts, f.approve.What = o.Hosts, "ends all containers on "+strings.Join(o.Hosts, ", ")+", and sets the container runtime up anew there"
+	return f.approve.Run(c, args, approval.Task{Workflow: members.Rebuild(o), Cluster: cluster, Base: base, Flags: f.run})
 }
 
 // describeReplacement describes a replacement for the confirmation prompt.

@@ -12,6 +12,7 @@ import (
 	"github.com/ha-install/ha-install/provision/controlplane"
 	"github.com/ha-install/ha-install/provision/cordon"
 	"github.com/ha-install/ha-install/provision/endpoint"
+	"github.com/ha-install/ha-install/provision/internal/decay"
 	"github.com/ha-install/ha-install/provision/internal/look"
 	"github.com/ha-install/ha-install/provision/internal/rejoin"
 	"github.com/ha-install/ha-install/provision/kubeletcert"
@@ -68,7 +69,7 @@ func ownStages(first *opening, o Options, missing unavailable) []phase.Stage {
 	if missing.addons == nil { // otherwise all addons would seem to be dropped
 		hooks = withAddons(k, o.Consent)
 	}
-	hooks.workloads, hooks.Lacks = o.Workloads, missing.lacks
+	hooks.workloads, hooks.Lacks, hooks.decayed = o.Workloads, missing.lacks, first.decayed
 	if first.bypassLeft {
 		hooks.Last = append([]phase.Stage{phase.One(endBypass(k))}, hooks.Last...)
 	}
@@ -117,6 +118,7 @@ type Hooks struct {
 	WrapInit func(phase.Phase) phase.Phase
 
 	workloads cordon.Patience
+	decayed   map[string]decay.Finding
 }
 
 // Stages lists the steps from whatever the survey found to a verified cluster.
@@ -136,7 +138,7 @@ func Stages(k *node.Kit, hooks Hooks) []phase.Stage {
 		hooks.BeforeProof,
 		[]phase.Stage{phase.One(podnetwork.VerifyDataPathAndCleanUp(k, hooks.ProofCleanup))},
 		hooks.Lacks.Stages(k), // before the last check: broken pods must not prevent backups
-		[]phase.Stage{phase.One(dns.VerifyPods(k.Session))},
+		[]phase.Stage{phase.One(verifyPods(k, &dns))},
 		hooks.Last,
 	)
 }
@@ -225,7 +227,7 @@ func otherMasters(k *node.Kit) []phase.Stage {
 func workers(k *node.Kit, hooks Hooks) []phase.Stage {
 	return slices.Concat(repairWorkers(k), []phase.Stage{
 		k.InParallel(k.Cluster.Workers(), node.JoinWorker),
-	}, labels(k, hooks.workloads), repairNetwork(k), podnetwork.AwaitPlugin(k.Session), []phase.Stage{
+	}, labels(k, hooks.workloads), repairNetwork(k), podnetwork.AwaitPlugin(k.Session), repairDecay(k, hooks.decayed), []phase.Stage{
 		phase.One(node.DeleteLeftoverTokens(k.Session)),
 		phase.One(verifyAndReportUnlisted(k)),
 		kubeletcert.Stage(k, kubeletcert.NotAdopted(k), kubeletcert.Rule{SelfSigned: true}), // after verify: every kubelet has started

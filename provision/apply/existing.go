@@ -20,6 +20,7 @@ import (
 	"github.com/ha-install/ha-install/provision/failure"
 	"github.com/ha-install/ha-install/provision/gate"
 	"github.com/ha-install/ha-install/provision/host"
+	"github.com/ha-install/ha-install/provision/internal/decay"
 	"github.com/ha-install/ha-install/provision/internal/kubeletflags"
 	"github.com/ha-install/ha-install/provision/internal/repoint"
 	"github.com/ha-install/ha-install/provision/internal/safeguard"
@@ -46,6 +47,7 @@ type opening struct {
 	staleCordons         []string
 	bypassLeft           bool // of a webhook, by a repair that was killed
 	urgent               repairs
+	decayed              map[string]decay.Finding
 }
 
 // warmUp is for a slow link, where handshakes take longer than the survey that says whether they are needed.
@@ -82,7 +84,9 @@ func (o *opening) begin(ctx context.Context) error {
 			o.sampling.Go(func() { o.sample(ctx) })
 		}
 		o.sampling.Go(func() { o.bypassLeft = hasBypass(ctx, o.Kit) })
+		findDecay := surveyDecay(ctx, o.Kit)
 		nodes := surveyNodes(ctx, o.Kit)
+		o.decayed = findDecay(nodes)
 		o.staleCordons = staleCordons(o.Kit, nodes)
 		o.sampling.Wait()
 		o.urgent = findRepairs(ctx, o.Kit, nodes)

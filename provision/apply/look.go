@@ -8,6 +8,7 @@ import (
 	"github.com/ha-install/ha-install/provision/controlplane"
 	"github.com/ha-install/ha-install/provision/hostfiles"
 	"github.com/ha-install/ha-install/provision/hostpkg"
+	"github.com/ha-install/ha-install/provision/internal/declared"
 	"github.com/ha-install/ha-install/provision/internal/handedit"
 	"github.com/ha-install/ha-install/provision/internal/kubeletflags"
 	"github.com/ha-install/ha-install/provision/internal/look"
@@ -43,6 +44,7 @@ func asks(ctx context.Context, k *node.Kit, ih inventory.Host, q *look.Questions
 		return
 	}
 	_, _ = podnetwork.ReadLinks(ctx, k.Cluster, q)
+	_, _ = declared.ReadLive(ctx, q, k.Cluster)
 	_, _ = hostfiles.OursBut(ctx, q, templates.EgressPatterns(), nil)
 	q.Files = append(q.Files, kubeletflags.File, kubeletflags.PendingFile, node.ClusterCAFile, certs.KubeletServer)
 	handedit.Note(q, ih)

@@ -40,12 +40,8 @@ func Living(ctx context.Context, c *inventory.Cluster, baseDir string, dial sess
 	if len(o.With) == 0 || len(old.Spec.Hosts) != len(o.Old) || len(named(&old, o.With)) > 0 {
 		return false
 	}
-	dialling, cancel := context.WithCancel(ctx)
-	defer cancel()
-	silent := time.AfterFunc(loginPatience, cancel)
-	s := session.Connect(host.WhenGreeted(dialling, func() { silent.Stop() }), &old, baseDir, dial)
-	defer func() { _ = s.Close() }() // it has only read
-	silent.Stop()
+	s, end := connectBriefly(ctx, &old, baseDir, dial)
+	defer end()
 	ours, _ := s.Where(ctx, old.Spec.Hosts, func(ctx context.Context, _ inventory.Host, h host.Host) (bool, error) { // an error means no
 		m, err := state.ReadMarker(ctx, h)
 		return m.Cluster == c.Metadata.Name || strings.HasPrefix(m.Removed, "from cluster "+c.Metadata.Name+","), err

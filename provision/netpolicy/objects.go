@@ -54,6 +54,8 @@ func arguments(n inventory.Network) []string {
 	args := []string{
 		"--run-firewall=true", "--run-router=false", "--run-service-proxy=false", "--enable-cni=false",
 		"--service-cluster-ip-range=" + n.ServiceCIDRs(),
+		// A firewall's reload flushes the rules, and nothing tells kube-router. All pods are open until its next sync.
+		"--iptables-sync-period=10s",
 	}
 	if n.HasIPv6() { // without it, every pod is open over IPv6
 		args = append(args, "--enable-ipv6=true")
@@ -88,6 +90,7 @@ func pod(c *inventory.Cluster, image string) corev1.PodSpec {
 			ReadinessProbe: &corev1.Probe{
 				ProbeHandler:  corev1.ProbeHandler{HTTPGet: &corev1.HTTPGetAction{Path: "/healthz", Port: intstr.FromInt32(healthPort)}},
 				PeriodSeconds: 3, TimeoutSeconds: 3,
+				FailureThreshold: 10, // it reports itself unhealthy while a sync takes longer than the period
 			},
 			SecurityContext:          &corev1.SecurityContext{Capabilities: &corev1.Capabilities{Add: []corev1.Capability{"NET_ADMIN", "NET_RAW"}}},
 			TerminationMessagePolicy: corev1.TerminationMessageFallbackToLogsOnError,

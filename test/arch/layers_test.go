@@ -33,7 +33,7 @@ var layers = []string{
 	"provision/status/internal/judge",
 	"provision/status/internal/facts",
 	"provision/status/internal/remedy",
-	"provision/internal/rejoin provision/internal/onmasters provision/internal/hold",
+	"provision/internal/decay provision/internal/rejoin provision/internal/onmasters provision/internal/hold",
 	"controlplane podnetwork kubeletcert",
 	"addons balancer provision/internal/rehearse",
 	"node cordon provision/internal/spare",

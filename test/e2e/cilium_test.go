@@ -70,6 +70,7 @@ func ciliumRepairs() []part {
 		})},
 		{"replace", usual(func(t *testing.T, path string) { replaceReinstalled(t, path, isolate) })},
 		{"recover", usual(recoverFromSurvivor)},
+		{"every live item", usual(everyLiveItemOf)},
 		{"policies", wantPoliciesEnforced},
 		{"reset", usual(ciliumReset)},
 	}

@@ -86,15 +86,18 @@ func suites() map[string][]part {
 			{"locked out", lockedOut.play},
 			{"flannel crashes", flannelCrashes.play},
 			{"kube-proxy is deleted", kubeProxyDeleted},
+			{"every live item", everyLiveItem},
 			{"every item", everyDeclaredItem}, // last: it leaves timers
 		},
 		"sick": sickSuite(),
 		"causes": {
 			fresh,
+			{"no false alarm", noFalseAlarm}, // first: status warns of restarts for an hour
 			{"a stalled disk", aStalledDisk},
 			{"swap at the next boot", swapAtTheNextBoot},
 			{"an expired kubeconfig", anExpiredKubeconfig},
 			{"causes", causes},
+			{"decayed nodes", decayedNodes},
 		},
 		"manual": {
 			{"a calm install", calmInstall},

@@ -336,6 +336,7 @@ func objects() []Claim {
 		}), "cp-1trueReady cp-2trueReady cp-3trueReady w-1falseReady done"},
 		namesResolve(),
 		logsAreFound(),
+		podStateIsFound(),
 		dataDirectoriesAreFound(),
 		aHostTellsItsTimes(),
 		nothingStandsInTheWayOfABoot(),

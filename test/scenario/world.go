@@ -55,6 +55,7 @@ func NewWorld(t testing.TB, c *inventory.Cluster) *sim.World {
 	teachHosts(w)
 	teachAdoption(w)
 	teachDiagnosis(w)
+	teachDecay(w)
 	teachSharing(w)
 	w.Script(hostfiles.CopyScript, func(h *sim.Host, args []string) ([]byte, error) { return nil, h.Copy(args[0], args[1]) })
 	w.Script(hostfiles.PackagedScript, (*sim.Host).Conffiles)

@@ -189,6 +189,9 @@ func (h *Host) hasContainerd() bool {
 
 // ctr returns the error of containerd's client, or nil if it would work.
 func (h *Host) ctr(argv []string) error {
+	if h.lacksPlugins() {
+		return h.withoutPlugins(argv)
+	}
 	switch {
 	case !h.hasContainerd():
 		return h.failure(argv, 127, "not found")

@@ -161,6 +161,7 @@ func (w *World) reconcile() {
 			h.followKubelet()
 		}
 	}
+	w.replaceOwners()
 	w.runGuard()
 }
 

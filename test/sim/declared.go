@@ -41,6 +41,9 @@ func (h *Host) Software(args []string) (out []byte, _ error) {
 			out = fmt.Appendln(out, "lacks", name)
 		}
 	}
+	if args[0] == "yes" && h.lacksPlugins() {
+		return out, h.withoutPlugins([]string{"ctr"})
+	}
 	if args[0] == "yes" && h.hasContainerd() {
 		if h.active("kubelet.service") {
 			out = fmt.Appendln(out, containerID("sandbox"), PauseImage, "io.containerd.runc.v2")

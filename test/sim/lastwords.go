@@ -34,6 +34,9 @@ func (h *Host) LastWords(args []string) ([]byte, error) {
 			} else if h.active(name + ".service") {
 				say("LoadState=loaded\nActiveState=active\nSubState=running")
 				b.WriteString(h.formerExit(name))
+				if name == "containerd" && h.lacksPlugins() {
+					say("| %s h containerd[9]: %s", seconds(crash), pluginFailed)
+				}
 			} else if words == "" {
 				say("LoadState=loaded\nActiveState=inactive\nSubState=dead")
 			} else {

@@ -169,7 +169,7 @@ func (o *Operator) lacksMaster() bool {
 func (o *Operator) dropGone(line string) {
 	c, _ := parse(line) // it has run
 	gone := slices.DeleteFunc(slices.Clone(c.hosts), func(name string) bool {
-		return len(c.with) == 0 && strings.HasPrefix(name, "cp-") || slices.Contains(c.with, name)
+		return len(c.with) == 0 && (strings.HasPrefix(name, "cp-") || len(c.hosts) == 1) || slices.Contains(c.with, name)
 	})
 	if c.verb == "remove" && c.dead {
 		gone = c.hosts

@@ -223,6 +223,9 @@ var causes = map[string]situation{
 	"port-in-use":       kubeletEnds("listen tcp :10250: bind: address already in use"),
 	"swap":              kubeletEnds("running with swap on is not supported"),
 	"unknown":           kubeletEnds("it broke"),
+	"runtime-damaged":   on(threeMasters, func(o *Operator) { o.World.DamageRuntime("w-1") }),
+	"node-decayed":      on(threeMasters, func(o *Operator) { o.decay("cp-2", "leaked") }),
+	"sandbox-failed":    on(threeMasters, func(o *Operator) { o.failSandboxes("failed to start shim") }),
 
 	"file-changed": on(threeMasters, func(o *Operator) { o.World.Host("w-1").DisableCRI() }),
 	"out-of-memory": {threeMasters, func(o *Operator) func() {

@@ -24,6 +24,10 @@ const (
 	noSpace     = `(?i)no space left on device|disk quota exceeded`
 )
 
+// damagedBolt is what package bbolt says of containerd's database. Some of it is a panic, and some only fails plugins.
+const damagedBolt = `invalid database|checksum error|file size too small|invalid freelist page|freepages: failed|` +
+	`assertion failed: (Page|page|can't get freelist)|page \d+ already freed|invalid page type|unexpected fault address|SIGBUS`
+
 // endings explain the line with which a process ends. The first match holds, so a reason that
 // other messages wrap stands before them.
 var endings = []sign{
@@ -48,6 +52,8 @@ var endings = []sign{
 		`does not match with snapshot|failed to unmarshal mvccpb|range failed to find revision pair|data inconsistency`),
 	signOf(Removed, Etcd, `permanently removed from the cluster|has already been bootstrapped|member count is unequal`),
 
+	signOf(DamagedRuntime, Containerd, damagedBolt),
+
 	signOf(Swap, Kubelet, `running with swap on is not supported`),
 	signOf(MissingProgram, "", `status=203/EXEC|Failed (to locate executable|at step EXEC)|exec format error`),
 	signOf(Dependency, Kubelet, `validate (service connection|CRI v1)|containerd\.sock`),
@@ -65,6 +71,7 @@ var endings = []sign{
 // a server also logs what is wrong with its clients.
 var complaints = []sign{
 	signOf(DiskFull, "", noSpace),
+	signOf(DamagedRuntime, Containerd, `failed to load plugin.*(`+damagedBolt+`)`),
 	signOf(Removed, Etcd, `cluster ID mismatch`),
 	signOf(Clock, Etcd, `prober detected unhealthy.*`+notYetValid),
 	signOf(CertificateExpired, Etcd, `prober detected unhealthy.*(`+expired+`)`),

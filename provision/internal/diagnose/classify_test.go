@@ -53,6 +53,7 @@ func TestLastWords(t *testing.T) {
 		{"or an old certificate", Kubelet, `E1226 18:00:00.000000 1 bootstrap.go:266] part of the existing bootstrap client certificate in /etc/kubernetes/kubelet.conf is expired: 2020` + "\n" +
 			failed + `"failed to run Kubelet: unable to load bootstrap kubeconfig: stat /etc/kubernetes/bootstrap-kubelet.conf: no such file or directory"`, BadCertificateFile, "bootstrap-kubelet.conf"},
 		{"containerd has a bad file", Containerd, "containerd: failed to unmarshal TOML at row 9 column 2: toml: expected character =", BadConfig, "row 9"},
+		{"or a torn database", Containerd, "panic: freepages: failed to get all reachable pages", DamagedRuntime, "freepages"},
 		{"HAProxy has a bad file", HAProxy, "[ALERT]    (9) : config : parsing [/etc/haproxy/haproxy.cfg:9] : unknown keyword 'x'\n[ALERT]    (9) : config : Fatal errors found in configuration.", BadConfig, "haproxy.cfg:9"},
 		{"HAProxy's port is taken", HAProxy, "[ALERT]    (9) : Binding [/etc/haproxy/haproxy.cfg:20] for frontend api: cannot bind socket (Address already in use) for [0.0.0.0:6443]", PortInUse, "6443"},
 		{"keepalived has a bad file", Keepalived, "(Line 3) Unknown keyword 'x'\nStopped Keepalived v2.2.7", BadConfig, "Unknown keyword"},
@@ -66,5 +67,20 @@ func TestLastWords(t *testing.T) {
 		if words := quotation(text); kind != test.want || !strings.Contains(words, test.words) || len([]rune(words)) > maxWords+3 {
 			t.Errorf("%s: %s, %q; want %s, %q", test.says, kind, words, test.want, test.words)
 		}
+	}
+}
+
+func TestContainerdRunsWithoutItsDatabase(t *testing.T) {
+	const journal = `component=containerd
+LoadState=loaded
+ActiveState=active
+| 1000.0 w-1 systemd[1]: Starting containerd.service - containerd container runtime...
+| 1000.1 w-1 containerd[9]: level=warning msg="failed to load plugin" error="failed to get \"io.containerd.lease.v1\" plugin: invalid database"
+| 1000.2 w-1 containerd[9]: level=info msg="containerd successfully booted in 0.006849s"
+now=9000.0
+`
+	r := parse(journal)
+	if f := r.judge(r.logs[0]); f.Kind != DamagedRuntime || !f.Running {
+		t.Errorf("got %+v", f)
 	}
 }

@@ -48,6 +48,7 @@ const (
 	Unknown            Kind = "unknown"
 	LogOutOfRange      Kind = "log-out-of-range"
 	DamagedData        Kind = "damaged-database"
+	DamagedRuntime     Kind = "runtime-damaged"
 	Removed            Kind = "member-removed"
 	DiskFull           Kind = "disk-full"
 	CertificateExpired Kind = "certificate-expired"
@@ -68,6 +69,7 @@ const (
 var meanings = map[Kind]string{
 	LogOutOfRange:      "its log lacks entries that it had acknowledged, as after a return to a disk snapshot",
 	DamagedData:        "its database or log is damaged",
+	DamagedRuntime:     "its database meta.db is damaged, as after a power cut",
 	Removed:            "it is no longer a member of this etcd cluster",
 	DiskFull:           "its disk is full",
 	CertificateExpired: "a certificate has expired",

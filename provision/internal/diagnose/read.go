@@ -244,7 +244,11 @@ func (r report) judge(l *componentLog) Finding {
 	case l.failed:
 		f.Crashing, f.Kind = true, Unknown
 	case f.Running && len(l.runs) > 0:
-		f.Kind, words = classifyComplaint(l.component, slices.DeleteFunc(l.runs[0].lines, func(x line) bool { return r.now.Sub(x.at) > recent }))
+		// A plugin that has failed to load stays away for the whole run.
+		over := func(x line) bool {
+			return r.now.Sub(x.at) > recent && !strings.Contains(x.text, "failed to load plugin")
+		}
+		f.Kind, words = classifyComplaint(l.component, slices.DeleteFunc(l.runs[0].lines, over))
 	}
 	f.Words = quotation(words)
 	if f.Kind == PortInUse {

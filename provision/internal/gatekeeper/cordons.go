@@ -16,13 +16,14 @@ const (
 )
 
 // turnCordons has the marks of the cordons that last for one Node's turn, with the states in which a later run
-// resumes that turn. Each run of apply or remove decides anew.
+// resumes that turn. Each run of apply, remove or replace decides anew.
 var turnCordons = map[string][]State{
 	"upgrade":         {Upgrade},
 	"reboot":          {Reboot},
 	"migrate network": {AddIPv6, MoveToCilium},
 	"apply":           nil,
 	"remove":          nil,
+	"replace":         nil,
 }
 
 // StaleCordon reports whether a Node has a cordon of ours whose operation is over. A restore brings those back

@@ -76,3 +76,6 @@ func (foreign) DetachCommand([]string) []string                                {
 
 //go:embed drop_rules.sh
 var dropRules string
+
+// WithDropRules returns a script that can call the functions of drop_rules.sh.
+func WithDropRules(script string) string { return dropRules + script }

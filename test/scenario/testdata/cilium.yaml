@@ -4,6 +4,9 @@ kind: ConfigMap
 metadata: {name: cilium-config}
 data:
   ipam: {{ .Values.ipam.mode }}
+  routing-mode: tunnel
+  tunnel-protocol: vxlan
+  write-cni-conf-when-ready: /host/etc/cni/net.d/05-cilium.conflist
   tunnel-port: {{ quote .Values.tunnelPort }}
   kube-proxy-replacement: {{ quote .Values.kubeProxyReplacement }}
   enable-policy: {{ .Values.policyEnforcementMode | default "default" }}

@@ -309,7 +309,7 @@ func (c *diagnosis) podNetworkCauses() []remedy.Cause {
 		return nil
 	}
 	return []remedy.Cause{remedy.Cause{Kind: "pod-network", Text: "the pod network or its DNS is broken: " + dns.Problems()[0]}.FixedBy(remedy.Apply).
-		Noting("apply repairs the pod network of a Node that registered again. It names other faults, such as a firewall, and leaves them to you.")}
+		Noting("apply restarts the network's pods on those nodes. It names other faults, such as a firewall, and leaves them to you.")}
 }
 
 func (c *diagnosis) backendCauses(h facts.Host) []remedy.Cause {
@@ -342,7 +342,7 @@ func (c *diagnosis) backendCauses(h facts.Host) []remedy.Cause {
 
 // uncheckedCauses blames the time limit, if a host that answers has left a check unanswered.
 func (c *diagnosis) uncheckedCauses() []remedy.Cause {
-	late := errors.Is(c.st.Extensions.Err, context.DeadlineExceeded)
+	late := errors.Is(c.st.Extensions.Err, context.DeadlineExceeded) || errors.Is(c.st.DecayErr, context.DeadlineExceeded)
 	for _, h := range c.st.Hosts {
 		late = late || h.SSH == facts.OK && h.Late
 		m, _ := c.st.Member(h.Name)

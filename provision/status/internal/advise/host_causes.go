@@ -70,7 +70,7 @@ func (d hostDiagnosis) causes() []remedy.Cause {
 		return []remedy.Cause{d.tunnelsForbidden()}
 	}
 	var sure, vague []remedy.Cause
-	for _, cause := range slices.Concat(d.damageCauses(), d.certificateCauses(), d.strayCauses(), d.componentCauses(), d.diskCauses(), d.clockCauses()) {
+	for _, cause := range slices.Concat(d.damageCauses(), d.certificateCauses(), d.strayCauses(), d.componentCauses(), d.diskCauses(), d.clockCauses(), d.decayCauses()) {
 		if cause.Vague {
 			vague = append(vague, cause)
 		} else if !slices.ContainsFunc(sure, func(known remedy.Cause) bool { return known.Command == cause.Command }) {
@@ -234,6 +234,8 @@ func (d hostDiagnosis) silent(f diagnose.Finding, symptom string) (remedy.Cause,
 	m, _ := d.st.Member(d.h.Name)
 	quorate := d.st.Quorum.State.HasQuorum()
 	switch {
+	case f.Component == diagnose.Containerd && f.Running:
+		return d.uselessRuntime(symptom), true
 	case f.Component == diagnose.Kubelet && symptom == facts.NodeMissing:
 		return d.cause("node-missing", "its Node was deleted, or the host has not joined yet").FixedBy(remedy.Apply), true
 	case f.Component == diagnose.Kubelet && d.h.NodeFacts.LacksNetwork:
@@ -303,9 +305,7 @@ func (d hostDiagnosis) remedy(cause remedy.Cause, f diagnose.Finding) remedy.Cau
 	case diagnose.BadConfig:
 		return d.reconfigure(cause, f)
 	}
-	// A pod that was killed, or lost what it needs, also ends with words that explain nothing.
-	cause.Vague = f.Component.IsPod()
-	return cause.ShownBy(f.Component.LogCommand(), "ha-install does not know this error. The log may say more.").OnHost()
+	return d.lastResort(cause, f)
 }
 
 // unitOf returns the unit whose restart starts a component at once. The kubelet waits up to five minutes before it

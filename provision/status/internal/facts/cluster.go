@@ -48,6 +48,7 @@ type Details struct {
 	Extensions     Extensions
 	Plugin         *remedy.Cause // what is wrong with the agents of the pod network
 	LacksKubeProxy bool
+	DecayErr       error // why it is not known whether the nodes can start pods
 }
 
 // Running is an operation in progress, according to the host locks.

@@ -11,6 +11,7 @@ import (
 	"github.com/ha-install/ha-install/provision/haproxy"
 	"github.com/ha-install/ha-install/provision/host"
 	"github.com/ha-install/ha-install/provision/internal/changelog"
+	"github.com/ha-install/ha-install/provision/internal/decay"
 	"github.com/ha-install/ha-install/provision/internal/declared"
 	"github.com/ha-install/ha-install/provision/internal/diagnose"
 	"github.com/ha-install/ha-install/provision/internal/gatekeeper"
@@ -76,6 +77,8 @@ type HostDetails struct {
 	Outdated []string // sentences about processes that have not read their files
 	Unloaded []string // the controllers that are older than their kubeconfig
 	Gaps     []declared.Gap
+	Live     declared.Live
+	Decay    decay.Finding
 	Edits    []handedit.Finding
 	PEM      map[string][]byte // certificates, by file
 	Damaged  certfiles.Damaged

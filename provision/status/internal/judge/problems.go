@@ -60,6 +60,7 @@ func Cluster(st *facts.Cluster) Verdict {
 	}
 	c.restarts()
 	c.declaration()
+	c.decay()
 	c.backups()
 	c.changeLog()
 	c.renewals()

@@ -30,12 +30,12 @@ func Cluster(ctx context.Context, s *session.Session, began time.Time) facts.Clu
 	defer enough()
 	asked, cancel := context.WithDeadline(ctx, s.RoundDeadline(began, s.ScaleTimeout(timing.StatusHostBudget)))
 	defer cancel()
-	var wg sync.WaitGroup
+	var wg, hosts sync.WaitGroup
 	wg.Go(func() {
 		st.Quorum = s.Etcd.ProbeSettled(looking, etcd.Options{ReadOnly: true, Disk: true, Inputs: true})
 	})
 	probes, configs := newMasterProbes(s.Cluster), &handedit.Configs{Cluster: s.Cluster}
-	ready := askHosts(asked, &wg, st.Hosts, probes, &round{s, logs, configs, &looks{patience: s.ScaleTimeout(lookPatience)}})
+	ready := askHosts(asked, &hosts, st.Hosts, probes, &round{s, logs, configs, &looks{patience: s.ScaleTimeout(lookPatience)}})
 	restarts := &podRestarts{byNode: map[string][]facts.Restart{}}
 	var known apiState
 	var reading gatekeeper.Reading
@@ -47,18 +47,22 @@ func Cluster(ctx context.Context, s *session.Session, began time.Time) facts.Clu
 			wg.Go(func() { reading.API, _ = gatekeeper.ReadAPI(looking, known.client) }) // the hosts' files stand in
 			wg.Go(func() { st.Edits = editedConfigMaps(looking, known.client, configs) })
 			wg.Go(func() { st.LacksKubeProxy = known.lacksKubeProxy(looking, s.Cluster.Spec.Network.CNI) })
+			wg.Go(func() { known.findDecay(ctx, s, &st, &hosts) })
 			wg.Go(func() { st.Plugin = checkPlugin(looking, s.Cluster, known.client, restarts) })
 		}
 		st.DNS = dnsStatus(looking, s, known)
 	})
 	wg.Go(func() { st.Endpoint = endpointStatus(asked, s, probes) })
+	hosts.Wait()
 	wg.Wait()
 	known.addTo(asked, s, &st)
+	markDeadRuntimes(&st)
 	if distance := timing.LinkOf(ctx).Distance(); distance >= timing.SlowLink {
 		st.LinkRoundTrip = units.Seconds(distance.Round(time.Millisecond))
 	}
 	st.Found, st.Running = find(&st, s.Cluster, reading), runningOperations(st.Hosts)
 	st.Cordons = findCordons(s.Cluster, st.Found, known.nodes)
+	excuseDecay(&st)
 	restarts.addTo(&st, known)
 	logs.finish(&st)
 	return st
