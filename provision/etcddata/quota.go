@@ -168,7 +168,7 @@ func (r *Rebuild) quotaRaised(ctx context.Context, ih inventory.Host) (bool, err
 		return false, err
 	}
 	s, err := r.Etcd.MemberStatus(ctx, ih.Name)
-	// The gate waits for a member that does not answer yet. etcd before 3.6 reports no quota.
+	// The gate waits for a member that does not answer yet. A quota of 0 is unknown.
 	return err == nil && s.DBQuota > 0 && s.DBQuota < quota, ctx.Err()
 }
 

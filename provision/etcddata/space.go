@@ -30,7 +30,7 @@ func WorthDefragmenting(s quorum.Status) bool {
 }
 
 // BelowQuota reports whether a database is far enough below its quota for the next write.
-// etcd before 3.6 reports no quota, so it passes and that write decides.
+// If its quota is unknown, it passes and that write decides.
 func BelowQuota(s quorum.Status) bool { return s.Fullness() < quorum.QuotaRefuse }
 
 // Verdict returns etcd's current state without writing to it.

@@ -27,7 +27,7 @@ func (h Host) needrestart(path, units string) []templates.File {
 	if !strings.HasPrefix(h.Release.Name, "ubuntu") {
 		return nil
 	}
-	content := templates.Header + `: ha-install reboot restarts these, one host at a time.
+	content := templates.Header + `: these restart at a planned reboot, one host at a time.
 $nrconf{override_rc}{qr(^(` + units + `)\.service$)} = 0;
 $nrconf{override_rc}{qr(^ha-?install[-.])} = 0;
 `
