@@ -96,10 +96,17 @@ func TestClientsOfTheOldProcessLeaveAServerThatIsDown(t *testing.T) {
 	if err := exec.Command("perl", "-e", supervisor, backend.Socket, backend.Name).Run(); err != nil {
 		t.Fatal(err)
 	}
-	if err := master.Process.Signal(syscall.SIGUSR2); err != nil {
-		t.Fatal(err)
-	}
-	await(t, "the new process", func() bool { now := pid(); return now != "" && now != old })
+	var signalled time.Time
+	await(t, "the new process", func() bool {
+		now := pid()
+		if now == old && time.Since(signalled) > 10*time.Second { // a master that is still starting ignores the signal
+			signalled = time.Now()
+			if err := master.Process.Signal(syscall.SIGUSR2); err != nil {
+				t.Fatal(err)
+			}
+		}
+		return now != "" && now != old
+	})
 	if serverOf(clients["0"]) != "0" {
 		t.Fatal("the reload cut a client")
 	}

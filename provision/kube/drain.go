@@ -302,13 +302,14 @@ func (d *drainer) sayRefused(ctx context.Context, refused []*eviction) {
 
 // timeoutError builds the error of a drain that timed out.
 func (d *drainer) timeoutError() error {
-	e := &DrainError{Node: d.node, After: d.o.Timeout}
+	e := &DrainError{Node: d.node, After: d.o.Timeout, OnlyTerminating: true}
 	if len(d.failed) > 1 || !d.listed && len(d.failed) > 0 { // the deadline itself may have caused the last failure
 		e.Err = d.failed[0]
 	}
 	for _, l := range d.sorted() {
 		b := BlockedPod{Namespace: l.pod.Namespace, Name: l.pod.Name, Budget: l.budget, Why: l.why}
-		if ending := l.pod.DeletionTimestamp; ending != nil {
+		e.OnlyTerminating = e.OnlyTerminating && l.pod.DeletionTimestamp != nil
+		if l.pod.DeletionTimestamp != nil {
 			b.Budget, b.Why = "", "is still terminating"
 			if grace := l.pod.DeletionGracePeriodSeconds; grace != nil {
 				b.Why += fmt.Sprintf(", with a grace period of %d s", *grace)

@@ -156,7 +156,7 @@ func TestDrainWaitsForTerminatingPods(t *testing.T) {
 		setPod(api, "web-1", "w-2", "ReplicaSet/web", func(p *corev1.Pod) { p.Finalizers = []string{"example.com/slow"} })
 		err = client.Drain(within(t, 10*time.Second), "w-2", DrainOptions{Timeout: 1500 * time.Millisecond})
 		var late *DrainError // evicted in the first round, terminating in the second
-		if !errors.As(err, &late) || len(late.Pods) != 1 || late.Pods[0].Why != "is still terminating" {
+		if !errors.As(err, &late) || len(late.Pods) != 1 || late.Pods[0].Why != "is still terminating" || !late.OnlyTerminating {
 			t.Errorf("evicted and terminating: %v", err)
 		}
 		gone := time.AfterFunc(500*time.Millisecond, func() { api.Remove("pods", "shop", "one") })

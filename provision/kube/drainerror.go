@@ -20,6 +20,8 @@ type DrainError struct {
 	Pods  []BlockedPod  // remaining pods, sorted by namespace and name
 	After time.Duration // the timeout; 0 if refused because Pods would be lost
 	Err   error         // set if the API was failing at the end
+	// OnlyTerminating means that every eviction was accepted, and the pods have yet to end.
+	OnlyTerminating bool
 }
 
 func (e *DrainError) Error() string {

@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"strings"
 	"time"
 
 	corev1 "k8s.io/api/core/v1"
@@ -121,8 +120,7 @@ func (r *rebuild) drain(d *cordon.Drainer) phase.Phase {
 		if !is || left.Err != nil {
 			return err
 		}
-		refused := slices.ContainsFunc(left.Pods, func(p kube.BlockedPod) bool { return !strings.HasPrefix(p.Why, "is still terminating") })
-		if refused && !r.Workloads.Ignore {
+		if !left.OnlyTerminating && !r.Workloads.Ignore {
 			return fmt.Errorf("%w\n  to restart those pods in place instead, add --ignore-workloads", err)
 		}
 		phase.Tell(ctx, fmt.Sprintf("going on, although %d pods have not left %s", len(left.Pods), r.ih.Name))
