@@ -1,7 +1,7 @@
 // Command bench measures `ha-install apply` in the lab, side by side with
 // kubeadm's documented commands by hand, and what clients of either cluster see
 // when the plug of the master that leads etcd is pulled; then `ha-install upgrade`
-// in the same way; a backup, a restore and a replacement by themselves; and clusters of up to
+// in the same way; a backup, a restore and a replacement by themselves; the repairs of a full cluster; and clusters of up to
 // 200 hosts. It prints Markdown tables.
 // Absolute figures say little about other machines; the ratio within one run
 // does. What both sides printed is kept in .lab/bench.
@@ -35,10 +35,11 @@ func main() {
 	flag.IntVar(&p.rounds, "rounds", 3, "how often each side makes the cluster")
 	flag.IntVar(&p.rides, "upgrades", 1, "how often each side upgrades one; a round takes a quarter of an hour")
 	hosts := flag.Int("hosts", 0, "the only cluster size for the part scale, from 7 to 220")
-	only := flag.String("only", "", "making, clusters (making them, and losing the leader), gaps (losing it with a VIP, and with local balancers), upgrades, minors, losses, releases, trips, line, copies or scale: leave the other parts out")
+	only := flag.String("only", "", "making, clusters (making them, and losing the leader), gaps (losing it with a VIP, and with local balancers), upgrades, minors, losses, releases, trips, line, copies, weight or scale: leave the other parts out")
 	quick := flag.Bool("quick", false, "one round of everything: a look, not a measurement")
 	fast := flag.Bool("fast", false, "give ha-install's clusters spec.failover: fast")
 	flag.DurationVar(&calmPatience, "patience", calmPatience, "how long each run waits for an idle machine")
+	flag.Int64Var(&fullDatabase, "database", fullDatabase, "megabytes of the database in the part weight")
 	flag.Parse()
 	if *quick {
 		p.rounds, p.rides = 1, 1
@@ -47,7 +48,10 @@ func main() {
 		p.sizes = []int{*hosts}
 	}
 	p, known := map[string]parts{
-		"":         {rounds: p.rounds, unplug: true, gaps: p.rounds, rides: p.rides, minors: true, lose: true, releases: true, trips: true, line: true, copies: true, sizes: p.sizes},
+		"": {
+			rounds: p.rounds, unplug: true, gaps: p.rounds, rides: p.rides, minors: true, lose: true,
+			releases: true, trips: true, line: true, copies: true, weight: true, sizes: p.sizes,
+		},
 		"making":   {rounds: p.rounds},
 		"clusters": {rounds: p.rounds, unplug: true},
 		"gaps":     {gaps: p.rounds},
@@ -58,6 +62,7 @@ func main() {
 		"trips":    {trips: true},
 		"line":     {line: true},
 		"copies":   {copies: true},
+		"weight":   {weight: true},
 		"scale":    {sizes: p.sizes},
 	}[*only]
 	if !known || p.rounds < 0 || p.rides < 0 || flag.NArg() > 0 {
@@ -82,6 +87,7 @@ type parts struct {
 	trips    bool  // an apply with nothing to do, from far away
 	line     bool  // an install across a thin line
 	copies   bool  // the bytes for a join of many workers
+	weight   bool  // the repairs of a full cluster
 	sizes    []int // numbers of hosts
 }
 
@@ -161,6 +167,9 @@ func (b *bench) run(ctx context.Context, p parts) error {
 	}
 	if p.gaps > 0 && failed == nil {
 		failed = b.gaps(ctx, p.gaps, os.Stdout)
+	}
+	if p.weight && failed == nil {
+		failed = b.weigh(ctx, os.Stdout)
 	}
 	return errors.Join(failed, b.result.lost())
 }

@@ -132,6 +132,8 @@ func suites() map[string][]part {
 			{"the etcd step is downloaded on demand", etcdStepOnDemand},
 			{"software crosses the line once", softwareCrossesOnce},
 		},
+		"weight":         weightSuite(),
+		"weight-planned": plannedWeightSuite(),
 		"machines": {
 			{"the VIP on a second card", vipOnASecondCard},
 			{"software passes firewalls", softwarePassesFirewalls},

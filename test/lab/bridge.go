@@ -77,14 +77,12 @@ func (l *Lab) removeOrphanPorts(ctx context.Context) error {
 	}
 	living := map[string]bool{}
 	for _, name := range containers {
-		out, err := Run(ctx, "lxc-info", "--name", name)
+		own, err := portsOf(ctx, name)
 		if err != nil {
-			return fmt.Errorf("lab: find the port of %s: %w", name, err)
+			return err
 		}
-		for line := range strings.Lines(string(out)) {
-			if key, value, _ := strings.Cut(line, ":"); key == "Link" {
-				living[strings.TrimSpace(value)] = true
-			}
+		for _, port := range own {
+			living[port] = true
 		}
 	}
 	for _, port := range ports {
@@ -97,6 +95,35 @@ func (l *Lab) removeOrphanPorts(ctx context.Context) error {
 		}
 	}
 	return nil
+}
+
+// Port returns the bridge's end of a running host's first network card.
+func (l *Lab) Port(ctx context.Context, host string) (string, error) {
+	h, err := l.Host(host)
+	if err != nil {
+		return "", err
+	}
+	ports, err := portsOf(ctx, h.Container())
+	if err != nil {
+		return "", err
+	}
+	if len(ports) == 0 {
+		return "", fmt.Errorf("%s: it is not running", host)
+	}
+	return ports[0], nil
+}
+
+func portsOf(ctx context.Context, container string) (ports []string, _ error) {
+	out, err := Run(ctx, "lxc-info", "--name", container)
+	if err != nil {
+		return nil, fmt.Errorf("lab: find the port of %s: %w", container, err)
+	}
+	for line := range strings.Lines(string(out)) {
+		if key, value, _ := strings.Cut(line, ":"); key == "Link" {
+			ports = append(ports, strings.TrimSpace(value))
+		}
+	}
+	return ports, nil
 }
 
 func exists(path string) bool {
