@@ -34,8 +34,8 @@ const (
 	mastersRate   = 100 * slowline.Mbit
 	// commandBytes bounds what a verb sends and reads besides the database.
 	commandBytes = 30_000_000
-	// resumed bounds a transfer that is killed half way, in copies. If it began again, it would take 1.5.
-	resumed = 1.2
+	// repeated is the share of a copy that may pass twice. A transfer that began again after its kill would repeat half.
+	repeated = 0.2
 	// heavyStart bounds the start of a control plane that loads the database, beside the other two.
 	heavyStart = 6 * time.Minute
 )
@@ -186,12 +186,12 @@ func receivedBy(t *testing.T, hosts ...string) counter {
 // compressed is the size of one copy on its way.
 func (c fullCluster) compressed() int64 { return int64(weight.Compressed * float64(c.size)) }
 
-// wantCopies checks that some bytes are that many copies of one size, each killed once at most.
+// wantCopies checks that some bytes are that many copies of one size.
 func wantCopies(t *testing.T, what string, bytes int64, copies int, size int64) {
 	t.Helper()
 	t.Logf("%s: %d MB, or %.2f copies of %d MB", what, bytes/1e6, float64(bytes)/float64(size), size/1e6)
 	due := float64(copies) * float64(size)
-	if got := float64(bytes); got < 0.7*due || got > resumed*due+commandBytes {
+	if got := float64(bytes); got < 0.7*due || got > due+min(due, repeated*float64(size))+commandBytes {
 		t.Errorf("%s: %d MB, want %d copies of %d MB", what, bytes/1e6, copies, size/1e6)
 	}
 }

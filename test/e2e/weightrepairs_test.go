@@ -117,11 +117,11 @@ func heavyRestoreFromOperator(t *testing.T, c fullCluster) {
 	from := c.backupHere(t)
 	onEach(t, masters, dropOldData)
 	line := onTheLine()
-	c.restore(t, from, line)
+	c.restore(t, from, line, c.compressed())
 	wantCopies(t, "the operator's line", line(), 1, c.compressed())
 }
 
-// heavyRestoreFromMaster kills restore while the other masters fetch the backup.
+// heavyRestoreFromMaster kills restore while the masters pass snapshots to each other.
 func heavyRestoreFromMaster(t *testing.T, c fullCluster) {
 	here := c.backupHere(t)
 	onEach(t, masters, dropOldData)
@@ -129,17 +129,19 @@ func heavyRestoreFromMaster(t *testing.T, c fullCluster) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	line := onTheLine()
-	c.restore(t, from, receivedBy(t, masters...))
+	const copies = 3 // to the other two masters, and a second one of the backup before the restore
+	line, links := onTheLine(), receivedBy(t, masters...)
+	c.restore(t, from, links, copies*c.compressed())
+	wantCopies(t, "the masters' links", links(), copies, c.compressed())
 	wantCopies(t, "the operator's line", line(), 0, c.compressed())
 }
 
-// restore goes back to a backup, and is killed when half a copy has passed.
-func (c fullCluster) restore(t *testing.T, from string, passed counter) {
+// restore goes back to a backup, and is killed when half of those bytes have passed.
+func (c fullCluster) restore(t *testing.T, from string, passed counter, whole int64) {
 	t.Helper()
 	makeConfigMap(t, "after-backup")
 	restore := []string{"restore", "--confirm", clusterName, "--from", from, leaveBackup, "--backup-directory", t.TempDir(), "-o", "json", c.path}
-	c.outageOf(t, func() { killedHalfWay(t, passed, c.compressed(), restore) })
+	c.outageOf(t, func() { killedHalfWay(t, passed, whole, restore) })
 	if kubectl(t, "get", "configmap", "after-backup", "--ignore-not-found") != "" {
 		t.Error("an object that is newer than the backup has stayed")
 	}
