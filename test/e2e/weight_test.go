@@ -232,12 +232,17 @@ func killAfter(ctx context.Context, program *os.Process, passed counter, bytes i
 	}
 }
 
-// timed runs a verb that must succeed, and logs its time and that of its longer steps. The arguments ask for JSON.
+// timed runs a verb that must succeed, and logs its time, its notices and its longer steps. The arguments ask for JSON.
 func timed(t *testing.T, args ...string) result {
 	t.Helper()
 	r := ha(t, args...)
 	r.want(t, 0)
 	t.Logf("%s %s took %s", args[0], filepath.Base(args[1]), r.took.Round(100*time.Millisecond))
+	for _, e := range r.events(t) {
+		if e.Kind == "notice" {
+			t.Logf("%s: %.240s", e.Phase, e.Message)
+		}
+	}
 	for _, span := range spansOf(t, r) {
 		if span.took() > 3*time.Second {
 			t.Logf("%-24s %-6s %s", span.phase, span.host, span.took().Round(100*time.Millisecond))
