@@ -52,7 +52,9 @@ type heavyRun struct {
 }
 
 // weigh prints the table of the repairs of a full cluster, beside the last release. It may leave a cluster that lacks a master.
-func (b *bench) weigh(ctx context.Context, w io.Writer) error {
+func (b *bench) weigh(ctx context.Context, w io.Writer) (err error) {
+	stop := weight.KeepResident(ctx, b.lab, b.result.masters)
+	defer func() { err = errors.Join(err, stop()) }()
 	released, err := b.released(ctx)
 	if err != nil {
 		return err

@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"strings"
 	"sync"
 	"testing"
 	"time"
@@ -40,15 +41,15 @@ const (
 	heavyStart = 6 * time.Minute
 )
 
-// weightSuite has the repairs. The restores come last, and share the backup that has crossed the line.
+// weightSuite has the repairs. The restores share the backup that has crossed the line.
 func weightSuite() []part {
 	return append(filled(),
 		part{"status and an idle apply", onFullCluster(heavyIdle)},
-		part{"replace", onFullCluster(heavyReplace)},
 		part{"recover", onFullCluster(heavyRecover)},
 		part{"backup create", onFullCluster(heavyBackup)},
 		part{"restore from the operator", onFullCluster(heavyRestoreFromOperator)},
 		part{"restore from a master", onFullCluster(heavyRestoreFromMaster)},
+		part{"replace", onFullCluster(heavyReplace)},
 	)
 }
 
@@ -80,6 +81,12 @@ type fullCluster struct {
 // onFullCluster fills the cluster unless it is full, so a part also runs alone on any healthy cluster.
 func onFullCluster(test func(*testing.T, fullCluster)) func(*testing.T) {
 	return func(t *testing.T) {
+		stop := weight.KeepResident(t.Context(), theLab, masters)
+		t.Cleanup(func() {
+			if err := stop(); err != nil {
+				t.Error(err)
+			}
+		})
 		fromAfar(t, operatorsLine())
 		c := fullCluster{path: writeInventory(t, nil, nil)}
 		awaitFaultless(t, c.path, heavyStart)
@@ -213,6 +220,7 @@ func killedHalfWay(t *testing.T, passed counter, whole int64, args []string, bet
 		t.Fatalf("%s ended with exit %d before it was killed, after %d of %d MB\n%s", args[0], killed.code, passed()/1e6, whole/1e6, killed.tail())
 	}
 	t.Logf("%s was killed after %s, at %d of %d MB", args[0], killed.took.Round(time.Second), passed()/1e6, whole/1e6)
+	logSteps(t, killed)
 	time.Sleep(time.Second) // until the hosts have released the lock
 	for _, f := range between {
 		f()
@@ -238,8 +246,14 @@ func timed(t *testing.T, args ...string) result {
 	r := ha(t, args...)
 	r.want(t, 0)
 	t.Logf("%s %s took %s", args[0], filepath.Base(args[1]), r.took.Round(100*time.Millisecond))
+	logSteps(t, r)
+	return r
+}
+
+func logSteps(t *testing.T, r result) {
+	t.Helper()
 	for _, e := range r.events(t) {
-		if e.Kind == "notice" {
+		if e.Kind == "notice" && !strings.HasPrefix(e.Message, "QUORUM") {
 			t.Logf("%s: %.240s", e.Phase, e.Message)
 		}
 	}
@@ -248,7 +262,6 @@ func timed(t *testing.T, args ...string) result {
 			t.Logf("%-24s %-6s %s", span.phase, span.host, span.took().Round(100*time.Millisecond))
 		}
 	}
-	return r
 }
 
 func (c fullCluster) endpoint(t *testing.T) *rest.Config {
