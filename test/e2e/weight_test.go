@@ -104,7 +104,7 @@ func onFullCluster(test func(*testing.T, fullCluster)) func(*testing.T) {
 }
 
 // dropOldData deletes what earlier parts have moved aside or backed up. All hosts share one disk.
-const dropOldData = "rm -rf /var/lib/etcd/member.ha-install-* /var/lib/etcd.ha-install-* /var/lib/ha-install/backups /var/lib/ha-install/kept"
+const dropOldData = "rm -rf /var/lib/etcd/member.ha-install-* /var/lib/etcd.ha-install-* /var/lib/ha-install/backups /var/lib/ha-install/before-change/" + clusterName
 
 func operatorsLine() slowline.Shape {
 	if *onlyTimes {
