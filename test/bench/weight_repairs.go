@@ -35,7 +35,7 @@ func (r *heavyRun) timeRestoreOnMaster(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	r.restoreOnMaster, err = r.across(ctx, slowline.Shape{}, "restore", "--confirm", clusterName, "--backup-directory", r.store, "--from", from)
+	r.restoreOnMaster, err = r.across(ctx, slowline.Shape{}, "restore", "--confirm", clusterName, "--backup-directory", r.store, "--again", "--from", from)
 	return err
 }
 

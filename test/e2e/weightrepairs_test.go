@@ -140,7 +140,7 @@ func heavyRestoreFromMaster(t *testing.T, c fullCluster) {
 func (c fullCluster) restore(t *testing.T, from string, passed counter, whole int64) {
 	t.Helper()
 	makeConfigMap(t, "after-backup")
-	restore := []string{"restore", "--confirm", clusterName, "--from", from, leaveBackup, "--backup-directory", t.TempDir(), "-o", "json", c.path}
+	restore := []string{"restore", "--again", "--confirm", clusterName, "--from", from, leaveBackup, "--backup-directory", t.TempDir(), "-o", "json", c.path}
 	c.outageOf(t, func() { killedHalfWay(t, passed, whole, restore) })
 	if kubectl(t, "get", "configmap", "after-backup", "--ignore-not-found") != "" {
 		t.Error("an object that is newer than the backup has stayed")
