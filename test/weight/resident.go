@@ -16,8 +16,8 @@ import (
 const residentEvery = 3 * time.Second
 
 // KeepResident holds the masters' databases in memory until stop is called, as a master with enough memory would.
-// Some virtual machines drop cached pages that lie idle for minutes. etcd then reads them back one by one, and its
-// own compaction of 2 GB stops all writes for minutes. stop reports a database that could not be held.
+// Some virtual machines drop cached pages that lie idle for minutes. etcd then reads them back one by one, and a
+// hash of 2 GB stops all writes for a minute or more. stop reports a database that could not be held.
 func KeepResident(ctx context.Context, l *lab.Lab, masters []string) (stop func() error) {
 	ctx, cancel := context.WithCancel(ctx)
 	errs := make([]error, len(masters))
