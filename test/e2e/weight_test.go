@@ -104,7 +104,8 @@ func onFullCluster(test func(*testing.T, fullCluster)) func(*testing.T) {
 }
 
 // dropOldData deletes what earlier parts have moved aside or backed up. All hosts share one disk.
-const dropOldData = "rm -rf /var/lib/etcd/member.ha-install-* /var/lib/etcd.ha-install-* /var/lib/ha-install/backups /var/lib/ha-install/before-change/" + clusterName
+const dropOldData = "rm -rf /var/lib/etcd/member.ha-install-* /var/lib/etcd.ha-install-* " +
+	"/var/lib/ha-install/backups /var/lib/ha-install/before-change/" + clusterName
 
 func operatorsLine() slowline.Shape {
 	if *onlyTimes {
@@ -217,6 +218,7 @@ func killedHalfWay(t *testing.T, passed counter, whole int64, args []string, bet
 	}, args...)
 	cancel()
 	if killed.code != -1 {
+		logSteps(t, killed)
 		t.Fatalf("%s ended with exit %d before it was killed, after %d of %d MB\n%s", args[0], killed.code, passed()/1e6, whole/1e6, killed.tail())
 	}
 	t.Logf("%s was killed after %s, at %d of %d MB", args[0], killed.took.Round(time.Second), passed()/1e6, whole/1e6)
@@ -292,7 +294,8 @@ func (c fullCluster) wantObjects(t *testing.T) {
 	t.Helper()
 	client := metadata.NewForConfigOrDie(c.endpoint(t))
 	for resource, want := range map[string]int{"namespaces": weight.Namespaces, "configmaps": weight.ConfigMaps, "pods": weight.Pods} {
-		list, err := client.Resource(schema.GroupVersionResource{Version: "v1", Resource: resource}).List(t.Context(), metav1.ListOptions{LabelSelector: weight.Label})
+		kind := client.Resource(schema.GroupVersionResource{Version: "v1", Resource: resource})
+		list, err := kind.List(t.Context(), metav1.ListOptions{LabelSelector: weight.Label})
 		if err != nil {
 			t.Fatal(err)
 		}
