@@ -62,7 +62,7 @@ func sentBy(t *testing.T, w *sim.World, c *inventory.Cluster, dir string, what s
 	defer func() { _ = s.Close() }()
 	if err := what.Run(ctx, s, nil, &phase.Runner{Events: func(e phase.Event) {
 		switch {
-		case e.Kind == phase.Finished && e.Transfer != nil && e.Phase != "backup":
+		case e.Kind == phase.Finished && e.Transfer != nil && e.Phase != "backup" && e.Phase != "fetch-backup":
 			sent += e.Transfer.Done
 		case e.Kind == phase.Notice && strings.Contains(e.Message, "own copy"):
 			told = append(told, e.Message)

@@ -39,7 +39,8 @@ type Reading struct {
 
 // ReadPending lists the pods for a Reading. The API server answers that from its cache, unlike a list of events.
 func ReadPending(ctx context.Context, client *kube.Client) ([]corev1.Pod, error) {
-	list, err := client.CoreV1().Pods(metav1.NamespaceAll).List(ctx, metav1.ListOptions{FieldSelector: "status.phase=" + string(corev1.PodPending)})
+	const onNodes = "spec.nodeName!=,status.phase=" + string(corev1.PodPending) // thousands may wait for a Node
+	list, err := client.CoreV1().Pods(metav1.NamespaceAll).List(ctx, metav1.ListOptions{FieldSelector: onNodes})
 	if err != nil {
 		return nil, err
 	}
