@@ -106,7 +106,7 @@ func (t ScheduledRun) logShortage() (int64, error) {
 	if info, err := os.Stat(filepath.Join(t.Root, layout.EtcdMemberDir, "snap", "db")); err == nil {
 		database = info.Size()
 	}
-	block := int64(disk.Bsize)
+	block := int64(disk.Bsize) //nolint:unconvert // macOS has another type
 	reserve := max(int64(disk.Blocks)*block/100*evictionPercent, diskspace.ForRepairs(database)) + backupHeadroom + database
 	return reserve - int64(disk.Bavail)*block, nil
 }

@@ -17,7 +17,7 @@ func examine(dir string) (place, error) {
 		return place{}, err
 	}
 	kind := uint32(st.Type)
-	p := place{dir: dir, free: int64(st.Bavail) * int64(st.Bsize), noExec: st.Flags&unix.ST_NOEXEC != 0}
+	p := place{dir: dir, free: int64(st.Bavail) * st.Bsize, noExec: st.Flags&unix.ST_NOEXEC != 0}
 	p.inMemory = kind == unix.TMPFS_MAGIC || kind == unix.RAMFS_MAGIC
 	if p.inMemory { // its size is only a limit. The programs need the other half.
 		p.free = min(p.free, procBytes("/proc/meminfo", "MemAvailable")/2)

@@ -11,11 +11,11 @@ import (
 )
 
 func TestWhichRestartsAreNoAlarm(t *testing.T) {
-	ago := func(minutes time.Duration) time.Time { return statusTime.Add(-minutes * time.Minute) }
-	booted := func(host int, minutes time.Duration) func(*Status) {
-		return func(st *Status) { st.Hosts[host].Uptime = units.Seconds(minutes * time.Minute) }
+	ago := func(minutes int) time.Time { return statusTime.Add(-time.Duration(minutes) * time.Minute) }
+	booted := func(host, minutes int) func(*Status) {
+		return func(st *Status) { st.Hosts[host].Uptime = units.Seconds(time.Duration(minutes) * time.Minute) }
 	}
-	ran := func(from, to time.Duration) func(*Status) {
+	ran := func(from, to int) func(*Status) {
 		return func(st *Status) { st.Hosts[2].details.Operations = []facts.Span{{From: ago(from), To: ago(to)}} }
 	}
 	const own, master, worker = 0, 1, 3

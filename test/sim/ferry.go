@@ -6,6 +6,7 @@ import (
 	"context"
 	"crypto/sha256"
 	"encoding/base64"
+	"errors"
 	"fmt"
 	"io"
 	"maps"
@@ -201,7 +202,7 @@ func (h *Host) SnapshotStream(args []string, in io.Reader, out io.Writer) error 
 		}
 		offset += data.Len()
 	}
-	if err != io.EOF {
+	if !errors.Is(err, io.EOF) {
 		return h.failure(args[:1], 1, "gzip: "+err.Error())
 	}
 	return nil

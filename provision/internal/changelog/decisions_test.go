@@ -12,8 +12,8 @@ import (
 )
 
 func TestALogIsPrunedOnlyWithItsBase(t *testing.T) {
-	base := func(cluster quorum.MemberID, revision int64, hours time.Duration) backup.Manifest {
-		m := backup.Manifest{ClusterID: cluster, CASHA256: "ca", Quorum: true, Time: t0.Add(hours * time.Hour)}
+	base := func(cluster quorum.MemberID, revision int64, hours int) backup.Manifest {
+		m := backup.Manifest{ClusterID: cluster, CASHA256: "ca", Quorum: true, Time: t0.Add(time.Duration(hours) * time.Hour)}
 		m.Snapshot.Revision = revision
 		return m
 	}
