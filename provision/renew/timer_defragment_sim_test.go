@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"os"
+	"path/filepath"
 	"strings"
 	"testing"
 	"time"
@@ -152,8 +153,10 @@ func TestDefragmentingStoppedAnywhere(t *testing.T) {
 	c := defragmenting()
 	scenario.Workflow{
 		Name: "the timer's defragmentation", Cluster: c, Start: scenario.ModifiedState(t, clusters.Prod(), bloat),
-		Run: func(ctx context.Context, w *sim.World, _ bool, cut *sim.Cut) error { // each run has a new state file, as in a new window
-			_, err := tick(ctx, w, defragmenterOn(w, c, "cp-2"), cut)
+		Run: func(ctx context.Context, w *sim.World, _ bool, cut *sim.Cut) error {
+			timer := defragmenterOn(w, c, "cp-2")
+			timer.State = filepath.Join(t.TempDir(), "state.json") // as in a new window, which allows another attempt
+			_, err := tick(ctx, w, timer, cut)
 			return err
 		},
 		Wrong: func(w *sim.World) string {
