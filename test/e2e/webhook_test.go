@@ -95,6 +95,16 @@ func guardEverything(t *testing.T) {
 	encode := base64.StdEncoding.EncodeToString
 	applyManifest(t, "guard", fmt.Sprintf(webhookServer, encode(chain), encode(key)))
 	kubectl(t, "-n", "guard", "rollout", "status", "deployment/guard", "--timeout=55s")
+	// The webhook would reject the write that gives its own Service an endpoint.
+	err = lab.Await(t.Context(), "the webhook's endpoint", 30*time.Second, func(context.Context) error {
+		if ready := kubectl(t, "-n", "guard", "get", "endpointslices", "-o", "jsonpath={..conditions.ready}"); !strings.Contains(ready, "true") {
+			return fmt.Errorf("ready: %q", ready)
+		}
+		return nil
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
 	applyManifest(t, "guarded", fmt.Sprintf(webhookForEverything, encode(chain)))
 	wantGuarded(t, "cp-1")
 }
