@@ -57,6 +57,9 @@ func normalize(snapshot string) string {
 		if strings.Contains(line, "/sh.helm.release.v1.cilium.") {
 			continue
 		}
+		if strings.Contains(line, "/kubeadm/column-renew.yaml ") { // the input of a step that a boot can make needless
+			continue
+		}
 		line = varying.ReplaceAllString(line, "varies")
 		if !strings.Contains(line, "/var/lib/ha-install/steps/") && !strings.Contains(line, ".ha-install-") && !strings.Contains(line, layout.PreUpgradeRoot+"/certs-") {
 			kept = append(kept, line)
