@@ -13,7 +13,12 @@ import (
 
 // Clientset returns an administrator's client that calls the server without a socket, so it works under a fake clock.
 func (s *Server) Clientset() kubernetes.Interface {
-	return kubernetes.NewForConfigOrDie(&rest.Config{Host: "http://kubeapi.invalid", QPS: -1, Transport: inProcess{s}})
+	return kubernetes.NewForConfigOrDie(s.Config())
+}
+
+// Config returns the settings of Clientset.
+func (s *Server) Config() *rest.Config {
+	return &rest.Config{Host: "http://kubeapi.invalid", QPS: -1, Transport: inProcess{s}}
 }
 
 type inProcess struct{ http.Handler }

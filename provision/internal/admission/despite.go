@@ -12,6 +12,7 @@ import (
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
+	"github.com/ha-install/ha-install/provision/internal/paging"
 	"github.com/ha-install/ha-install/provision/kube"
 	"github.com/ha-install/ha-install/provision/phase"
 	"github.com/ha-install/ha-install/templates/timing"
@@ -25,6 +26,8 @@ const (
 	taintsTimeout = 30 * time.Second
 	// endTimeout bounds the end of a bypass, which an interrupt must not prevent.
 	endTimeout = 10 * time.Second
+	// longestCall is the longest timeout that a webhook may have. A request that outlasts it is told which webhook hangs.
+	longestCall = 30 * time.Second
 )
 
 // DespiteDeadWebhooks runs write. If the API server rejects it because it cannot call a webhook, that
@@ -59,12 +62,17 @@ func EndBypass(ctx context.Context, client *kube.Client) error {
 
 func writeBypassing(ctx context.Context, client *kube.Client, write func(context.Context) error) error {
 	tries := map[string]int{}
+	writing := ctx
 	for {
-		err := write(ctx)
+		err := write(writing)
 		if err == nil || ctx.Err() != nil {
 			return err
 		}
-		dead := deadBehind(ctx, client, err)
+		dead, mayHang := deadBehind(ctx, client, err)
+		if len(dead) == 0 && mayHang && writing == ctx {
+			writing = paging.Extend(ctx, longestCall)
+			continue
+		}
 		if len(dead) == 0 {
 			return err
 		}
@@ -114,16 +122,25 @@ func unanswered(err error) (webhooks []string) {
 }
 
 // deadBehind names the webhooks that may have caused a write's error. One that hangs is not named in
-// the error, because the request times out first.
-func deadBehind(ctx context.Context, client *kube.Client, err error) []string {
-	names := unanswered(err)
+// the error, because the request times out first. Nor need its Service show it: after a boot, that lists
+// the former pods until the controller manager is elected. mayHang says that the cause can be such a webhook.
+func deadBehind(ctx context.Context, client *kube.Client, err error) (names []string, mayHang bool) {
+	names = unanswered(err)
 	if apierrors.IsTimeout(err) || errors.Is(err, context.DeadlineExceeded) {
-		dead, _ := DeadWebhooks(ctx, client) // if they cannot be listed, the write's own error stands
-		for _, w := range dead {
+		hooks, _ := Webhooks(ctx, client) // if they cannot be listed, the write's own error stands
+		names, mayHang = append(names, withoutService(hooks)...), len(hooks) > 0
+	}
+	return slices.Compact(slices.Sorted(slices.Values(names))), mayHang
+}
+
+// withoutService names the webhooks whose Service cannot answer.
+func withoutService(hooks []Webhook) (names []string) {
+	for _, w := range hooks {
+		if w.Why != "" {
 			names = append(names, w.Name)
 		}
 	}
-	return slices.Compact(slices.Sorted(slices.Values(names)))
+	return names
 }
 
 // taintsFollow passes once no Node has a taint of the node controller whose reason is gone.

@@ -4,6 +4,8 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"net/http"
+	"net/http/httptest"
 	"strings"
 	"testing"
 	"testing/synctest"
@@ -12,7 +14,9 @@ import (
 	admissionv1 "k8s.io/api/admissionregistration/v1"
 	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/client-go/kubernetes"
 
+	"github.com/ha-install/ha-install/provision/internal/paging"
 	"github.com/ha-install/ha-install/provision/kube"
 	"github.com/ha-install/ha-install/test/kubeapi"
 )
@@ -69,6 +73,43 @@ func TestAWriteBypassesOnlyTheWebhooksThatRejectIt(t *testing.T) {
 		}
 		if now := g.webhooks("first", "second"); now != before {
 			t.Errorf("afterwards the webhooks are %s", now)
+		}
+	})
+}
+
+// hanging is an API server whose webhook "first" hangs for as long as a webhook may, although its Service lists a pod.
+type hanging struct {
+	guarded
+	next http.RoundTripper
+}
+
+func (h hanging) RoundTrip(r *http.Request) (*http.Response, error) {
+	if r.Method == http.MethodGet || !strings.Contains(r.URL.Path, "/nodes/") || strings.Contains(h.webhooks("first"), forRepair) {
+		return h.next.RoundTrip(r)
+	}
+	select {
+	case <-r.Context().Done():
+		return nil, r.Context().Err()
+	case <-time.After(longestCall):
+	}
+	answer := httptest.NewRecorder()
+	http.Error(answer, `failed calling webhook "first.example.com": context deadline exceeded`, http.StatusInternalServerError)
+	return answer.Result(), nil
+}
+
+func TestAWebhookThatHangsIsBypassedAlthoughItsServiceListsAPod(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		g := newGuarded()
+		for _, name := range []string{"first", "second", "other"} {
+			g.api.Set("services", "policy", name, corev1.Service{Spec: corev1.ServiceSpec{Type: corev1.ServiceTypeExternalName}})
+		}
+		config := g.api.Config()
+		config.Transport, config.Timeout = hanging{g, config.Transport}, 10*time.Second
+		paging.Enable(config)
+		g.client = &kube.Client{Interface: kubernetes.NewForConfigOrDie(config)}
+		err := DespiteDeadWebhooks(t.Context(), g.client, g.uncordon)
+		if _, cordoned, _ := g.client.Cordoned(t.Context(), "w-1"); err != nil || cordoned {
+			t.Errorf("cordoned: %v, error: %v", cordoned, err)
 		}
 	})
 }

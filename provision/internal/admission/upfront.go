@@ -8,6 +8,7 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
+	"github.com/ha-install/ha-install/provision/internal/paging"
 	"github.com/ha-install/ha-install/provision/kube"
 )
 
@@ -34,16 +35,12 @@ func findDead(ctx context.Context, client *kube.Client) (names []string) {
 	if len(hooks) == 0 {
 		return nil
 	}
-	for _, w := range hooks {
-		if w.Why != "" {
-			names = append(names, w.Name)
-		}
-	}
+	ctx = paging.Extend(ctx, longestCall)
 	dry := metav1.CreateOptions{DryRun: []string{metav1.DryRunAll}}
 	meta := metav1.ObjectMeta{Name: "ha-install-probe"}
 	pod := corev1.PodSpec{Containers: []corev1.Container{{Name: "probe", Image: "registry.k8s.io/pause"}}}
 	_, ofNode := client.CoreV1().Nodes().Create(ctx, &corev1.Node{ObjectMeta: meta}, dry)
 	_, ofPod := client.CoreV1().Pods(metav1.NamespaceDefault).Create(ctx, &corev1.Pod{ObjectMeta: meta, Spec: pod}, dry)
-	names = slices.Concat(names, unanswered(ofNode), unanswered(ofPod))
+	names = slices.Concat(withoutService(hooks), unanswered(ofNode), unanswered(ofPod))
 	return slices.Compact(slices.Sorted(slices.Values(names)))
 }

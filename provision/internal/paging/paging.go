@@ -4,6 +4,7 @@ package paging
 
 import (
 	"bytes"
+	"context"
 	"errors"
 	"fmt"
 	"io"
@@ -11,6 +12,7 @@ import (
 	"net/url"
 	"regexp"
 	"strconv"
+	"time"
 
 	"k8s.io/client-go/rest"
 )
@@ -49,14 +51,25 @@ func (t transport) RoundTrip(r *http.Request) (*http.Response, error) {
 	return t.whole(r)
 }
 
+type extensionKey struct{}
+
+// Extend gives each request that is made with the returned context more time than the client's timeout.
+func Extend(ctx context.Context, by time.Duration) context.Context {
+	return context.WithValue(ctx, extensionKey{}, by)
+}
+
 // send makes one request with the given query.
 func (t transport) send(r *http.Request, query url.Values) (*http.Response, error) {
-	if t.client.Timeout > 0 && !query.Has("timeout") {
-		query.Set("timeout", t.client.Timeout.String()) // the server stops working on it then, too
+	client := *t.client
+	if by, extended := r.Context().Value(extensionKey{}).(time.Duration); extended && client.Timeout > 0 {
+		client.Timeout += by
+	}
+	if client.Timeout > 0 && !query.Has("timeout") {
+		query.Set("timeout", client.Timeout.String()) // the server stops working on it then, too
 	}
 	r = r.Clone(r.Context())
 	r.URL.RawQuery = query.Encode()
-	response, err := t.client.Do(r)
+	response, err := client.Do(r)
 	if named, is := errors.AsType[*url.Error](err); is { // the caller's client adds the URL again
 		return nil, named.Err
 	}
