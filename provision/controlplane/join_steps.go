@@ -296,6 +296,7 @@ func promoteLearner(ctx context.Context, k *node.Kit, ih inventory.Host, id quor
 			return err
 		}
 	}
+	k.Etcd.PreloadPeers(ctx, ih.Name)
 	starting, cancel := phase.WithStallTimeout(ctx, promoteBudget, timing.SurveyTrips)
 	defer cancel()
 	if err := installFinalManifests(starting, k, ih, id); err != nil {

@@ -268,6 +268,9 @@ func (t *activeTurn) takeOut(ctx context.Context) (graceful bool, err error) {
 	if err == nil && t.Prepare != nil {
 		err = t.Prepare(ctx)
 	}
+	if err == nil && graceful && t.restarts() {
+		t.s.Etcd.PreloadPeers(ctx, t.Host.Name)
+	}
 	if err == nil && graceful {
 		err = t.moveClients(ctx)
 	}

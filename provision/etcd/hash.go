@@ -46,6 +46,32 @@ func (t Target) preload(ctx context.Context, size int64) error {
 	return t.Preload(ctx)
 }
 
+// PreloadPeers prepares the other members for the start of the one on a host. With kubeadm's InitialCorruptCheck,
+// that member asks them for their hashes, and they apply no write until they have read their whole database.
+// It goes by the last observation. A failure only makes that pause longer, so it reports none.
+func (m *Members) PreloadPeers(ctx context.Context, host string) {
+	m.mu.Lock()
+	sizes := m.sizes
+	m.mu.Unlock()
+	var peers sync.WaitGroup
+	for _, t := range m.targets {
+		if t.Name != host {
+			peers.Go(func() { _ = t.preload(ctx, sizes[t.Name]) })
+		}
+	}
+	peers.Wait()
+}
+
+func databaseSizes(views []quorum.View) map[string]int64 {
+	sizes := map[string]int64{}
+	for _, v := range views {
+		if v.Last != nil && v.Via == "" {
+			sizes[v.Host] = v.Last.DBSize
+		}
+	}
+	return sizes
+}
+
 func anyLarger(views []quorum.View, bytes int64) bool {
 	for _, v := range views {
 		if v.Last != nil && v.Last.DBSize > bytes {

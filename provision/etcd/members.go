@@ -33,6 +33,7 @@ type Members struct {
 	forgotten map[string]int       // calls of Forget, by host
 	down      map[string]time.Time // by peer URL: when the member stopped answering
 	history   []quorum.Sample
+	sizes     map[string]int64 // of the databases, by the hosts that answered the last observation
 	closed    bool
 }
 

@@ -107,6 +107,7 @@ func (m *Members) Observe(ctx context.Context, o Options) quorum.Observation {
 	}
 	m.mu.Lock()
 	obs.History = slices.Clone(m.history)
+	m.sizes = databaseSizes(obs.Views)
 	m.mu.Unlock()
 	return obs
 }
