@@ -4,7 +4,9 @@ import (
 	"context"
 	"os"
 	"path/filepath"
+	"regexp"
 
+	"github.com/ha-install/ha-install/provision/backup"
 	"github.com/ha-install/ha-install/provision/internal/gatekeeper"
 	"github.com/ha-install/ha-install/provision/layout"
 	"github.com/ha-install/ha-install/provision/node"
@@ -49,4 +51,15 @@ func (m localMaster) RunningVersion(ctx context.Context, _ string) string {
 	}
 	v, _ := state.ImageVersion(layout.APIServerManifest, pod)
 	return v
+}
+
+var prefixFlag = regexp.MustCompile(`--etcd-prefix=([^\s"']+)`)
+
+// storagePrefix returns the prefix of the API server's keys in etcd.
+func (m localMaster) storagePrefix(ctx context.Context) string {
+	pod, _ := m.ReadFile(ctx, layout.APIServerManifest) // the default is the best guess without it
+	if flag := prefixFlag.FindSubmatch(pod); flag != nil {
+		return backup.CleanPrefix(string(flag[1]))
+	}
+	return backup.DefaultPrefix
 }

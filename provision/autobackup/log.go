@@ -69,7 +69,7 @@ func (t ScheduledRun) connectToWatch(ctx context.Context) (*clientv3.Client, err
 
 func (t ScheduledRun) logMaster(ctx context.Context) changelog.Master {
 	local := t.master()
-	m := changelog.Master{CASHA256: local.CAFingerprint(ctx), Kubernetes: local.RunningVersion(ctx, "")}
+	m := changelog.Master{CASHA256: local.CAFingerprint(ctx), Kubernetes: local.RunningVersion(ctx, ""), Prefix: local.storagePrefix(ctx)}
 	files := []string{templates.EncryptionConfigPath, layout.RotationFile}
 	if carried := t.Config.Carried; carried != nil && carried.Encryption != "" {
 		files = append(files, carried.Encryption)

@@ -51,9 +51,6 @@ func (t ScheduledRun) open(ctx context.Context) (*schedule.Records, *tls.Config,
 // LoadScheduledRun reads the configuration of a scheduled run on a master.
 func LoadScheduledRun(config, version string) (ScheduledRun, error) {
 	c, err := schedule.ReadConfig(config)
-	if restoredAsTrial(layout.RestoreFile) {
-		c.Copies = onMastersOnly(c.Copies)
-	}
 	return ScheduledRun{Config: c, Version: version, State: templates.BackupStatePath}, err
 }
 

@@ -9,7 +9,9 @@ import (
 	"testing"
 	"time"
 
+	"github.com/ha-install/ha-install/provision/backup"
 	"github.com/ha-install/ha-install/provision/failure"
+	"github.com/ha-install/ha-install/provision/layout"
 	"github.com/ha-install/ha-install/provision/snapshot"
 	"github.com/ha-install/ha-install/templates"
 	"github.com/ha-install/ha-install/test/sshd"
@@ -115,5 +117,27 @@ func TestTheLogReachesItsDestination(t *testing.T) {
 	}
 	if drafts, _ := filepath.Glob(filepath.Join(s.at, "prod", "log", "*", "*", ".*")); len(drafts) > 0 {
 		t.Errorf("left behind: %q", drafts)
+	}
+}
+
+// Only etcd tells a master that it belongs to a trial, because it may have joined after the restore.
+func TestATrialKeepsItsLogToItself(t *testing.T) {
+	t.Parallel()
+	c := Start(t, 1)
+	c.Ready(c.Connect())
+	s := copiesOf(t, c, sshd.New(t, sshd.Options{}))
+	r, w := recordersOf(s.turns), writerOn(t, c, c.Members[0], 1)
+	putFiles(t, r.of["cp-1"].Root, map[string][]byte{layout.APIServerManifest: []byte("    - --etcd-prefix=/own/\n")})
+	if _, err := w.client.Put(bg, "/own"+backup.TrialKey, "a policy"); err != nil {
+		t.Fatal(err)
+	}
+	r.start("cp-1")
+	for range 20 { // a segment is sent when it is eight intervals old
+		w.changes(1)
+		r.awaitSaved("cp-1", w.truth().hash.Revision)
+	}
+	r.stopAll()
+	if sent, _ := filepath.Glob(filepath.Join(s.at, "prod", "log", "*")); len(sent) > 0 {
+		t.Errorf("the destination has got %q", sent)
 	}
 }

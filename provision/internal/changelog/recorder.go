@@ -18,6 +18,7 @@ import (
 type Master struct {
 	CASHA256   string
 	Kubernetes string // the version of its API server
+	Prefix     string // of its API server's keys
 	// Setup is a digest of what a backup holds beside the data: the keys, the CAs and the minor version.
 	Setup string
 }
@@ -116,12 +117,13 @@ func (r *Recorder) report(field func(*State) *string, err error) {
 type recording struct {
 	history History // empty before the first
 	forks   int
+	trial   bool
 }
 
 func (r *Recorder) current() (now recording, rank int) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	return recording{r.state.History, r.forks}, r.rank
+	return recording{r.state.History, r.forks, r.state.Trial}, r.rank
 }
 
 // read returns the bytes and segments of an own file. It removes a damaged one, which leaves a gap.

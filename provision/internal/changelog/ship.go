@@ -73,6 +73,9 @@ func (s *shipper) close() {
 // pass sends what is due, and returns the time until more will be.
 func (s *shipper) pass(ctx context.Context) (time.Duration, error) {
 	now, rank := s.current()
+	if now.trial {
+		return s.Interval, nil
+	}
 	if now != s.of {
 		s.of, s.done, s.bases, s.pruned = now, 0, nil, time.Time{}
 	}

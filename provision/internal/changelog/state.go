@@ -28,6 +28,8 @@ type State struct {
 	Newest  Position  `json:"newest"`          // on this master's disk
 	Err     string    `json:"error,omitempty"` // why it does not record
 	Copies  []Copy    `json:"copies,omitempty"`
+	// Trial means that the cluster was restored as a trial. The destinations are then production's, and get nothing.
+	Trial bool `json:"trial,omitempty"`
 	// PruneErr says why old files stay on this master.
 	PruneErr string `json:"pruneError,omitempty"`
 	// Trimmed is when files were last removed before their time, for lack of space.

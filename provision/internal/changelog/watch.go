@@ -85,6 +85,10 @@ func (w *watch) begin(ctx context.Context) error {
 	if err != nil {
 		return fmt.Errorf("this master's etcd does not answer: %w", err)
 	}
+	mark, err := w.client.Get(asking, w.master.Prefix+backup.TrialKey, clientv3.WithSerializable(), clientv3.WithCountOnly())
+	if err != nil {
+		return fmt.Errorf("this master's etcd does not answer: %w", err)
+	}
 	w.cluster = quorum.MemberID(list.Header.ClusterId)
 	w.history, w.present = NewHistory(w.cluster, w.master.CASHA256), math.MaxInt64
 	if got, err := w.client.Get(asking, anyKey); err == nil {
@@ -95,6 +99,7 @@ func (w *watch) begin(ctx context.Context) error {
 		if s.History != w.history {
 			s.begin(w.history)
 		}
+		s.Trial = s.Trial || mark.Count > 0
 	})
 	if err := w.findEnd(ctx); err != nil {
 		return err

@@ -39,7 +39,9 @@ func (c *evaluation) changeLog() {
 		}
 		c.noteSafe(OnMasters, s.Newest)
 		for _, to := range s.Copies {
-			c.noteSafe(to.Place, to.Newest)
+			if !s.Trial {
+				c.noteSafe(to.Place, to.Newest)
+			}
 		}
 		if s.Since.After(since) {
 			since = s.Since
