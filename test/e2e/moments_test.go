@@ -31,8 +31,17 @@ const (
 	recorderShare      = 0.02 // of a core
 )
 
+const (
+	sentMetric = `ha_install_log_timestamp_seconds{cluster="lab",place="s3://backups/of"} `
+	logFiles   = templates.BackupDir + "/" + clusterName + "/log/*/*/*.log"
+)
+
 // logged is a cluster that sends its log of changes to S3.
-type logged struct{ path, identity string }
+type logged struct {
+	bucket         *s3server.Server
+	path, identity string
+	edit           func(document) // turns the log on
+}
 
 // moments needs no backup on this machine: all comes from the masters and from the bucket.
 func moments(t *testing.T) {
@@ -40,15 +49,17 @@ func moments(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	l := logged{identity: filepath.Join(t.TempDir(), "identity")}
+	l := &logged{identity: filepath.Join(t.TempDir(), "identity")}
 	if err := os.WriteFile(l.identity, []byte(id.String()+"\n"), 0o600); err != nil {
 		t.Fatal(err)
 	}
 	bucket := s3server.NewAt(t, theLab.Gateway, "backups")
-	l.path = writeInventory(t, nil, func(d document) {
+	l.bucket = bucket
+	l.edit = func(d document) {
 		d.spec()["backup"] = map[string]any{"schedule": "24h", "keepDays": 2, "log": true, "recipients": []string{id.Recipient().String()},
 			"copies": []map[string]any{{"to": "s3://backups/of", "endpoint": bucket.Endpoint, "credentialsFile": bucket.CredentialsFile, "caFile": bucket.CAFile}}}
-	})
+	}
+	l.path = writeInventory(t, nil, l.edit)
 	t.Cleanup(func() { // leave no recorder for later parts, even after a failure
 		ha(t, "backup", "schedule", "--off", "--yes", l.path).want(t, 0)
 		_, _ = askHosts(masters, "rm -rf "+templates.BackupDir)
@@ -57,8 +68,11 @@ func moments(t *testing.T) {
 	for _, p := range []part{
 		{"the recorders are light", l.recordersAreLight},
 		{"an object as it was", l.objectAsItWas},
+		{"the log goes on", l.logGoesOn},
+		{"the proof", l.proof},
 		{"all data is lost", l.allDataIsLost},
 		{"all masters are destroyed", l.allMastersAreDestroyed},
+		{"a trial", l.trial},
 	} {
 		if !t.Run(p.name, func(t *testing.T) {
 			l.awaitSafe(t)
@@ -70,11 +84,11 @@ func moments(t *testing.T) {
 }
 
 // awaitSafe waits until the log has its base, and both have reached the bucket.
-func (l logged) awaitSafe(t *testing.T) {
+func (l *logged) awaitSafe(t *testing.T) {
 	t.Helper()
 	err := lab.Await(t.Context(), "a log that is safe", 5*time.Minute, func(context.Context) error {
 		out := ha(t, "status", "-o", "prometheus", l.path).stdout
-		if stamp, found := lineAfter(out, `ha_install_log_timestamp_seconds{cluster="lab",place="s3://backups/of"} `); !found || stamp == "0" {
+		if stamp, found := lineAfter(out, sentMetric); !found || stamp == "0" {
 			return fmt.Errorf("status says\n%s", ha(t, "status", l.path).tail())
 		}
 		if out := ha(t, "status", "-o", "json", l.path).stdout; !strings.Contains(strings.Join(strings.Fields(out), ""), `"copies":[{"place":"s3://backups/of"}]`) {
@@ -94,7 +108,7 @@ func lineAfter(out, text string) (string, bool) {
 	return rest, found
 }
 
-func (l logged) recordersAreLight(t *testing.T) {
+func (l *logged) recordersAreLight(t *testing.T) {
 	used := func() map[string]string {
 		return onEach(t, masters, "cat /proc/$(systemctl show --property MainPID --value "+templates.LogService+")/task/*/schedstat | awk '{ns += $1} END {printf \"%.0f\", ns}'")
 	}
@@ -114,7 +128,7 @@ func (l logged) recordersAreLight(t *testing.T) {
 	}
 }
 
-func (l logged) objectAsItWas(t *testing.T) {
+func (l *logged) objectAsItWas(t *testing.T) {
 	kubectl(t, "create", "configmap", "prices", "--from-literal=tea=3")
 	t.Cleanup(func() { deleteConfigMap(t, "prices") })
 	kubectl(t, "get", "configmap", "prices") // time for every master to see it
@@ -140,7 +154,7 @@ func (l logged) objectAsItWas(t *testing.T) {
 }
 
 // allDataIsLost leaves the masters nothing but their logs.
-func (l logged) allDataIsLost(t *testing.T) {
+func (l *logged) allDataIsLost(t *testing.T) {
 	lost := l.count(t, 100, func() { onEach(t, masters, stopControlPlane+"rm -rf /var/lib/etcd/member; systemctl start kubelet") })
 	for _, host := range masters {
 		awaitOnHost(t, host, "an etcd that has found no data", "[ -e /var/lib/etcd/member/snap/db ]")
@@ -151,7 +165,7 @@ func (l logged) allDataIsLost(t *testing.T) {
 	lost(lostWithALog)
 }
 
-func (l logged) allMastersAreDestroyed(t *testing.T) {
+func (l *logged) allMastersAreDestroyed(t *testing.T) {
 	lost := l.count(t, 700, func() { together(t, masters, theLab.PowerOff) })
 	recreate(t, baseHosts...)
 	r := ha(t, "restore", "--at", "latest", "--identity", l.identity, "--backup-directory", t.TempDir(), "--confirm", clusterName, l.path)
@@ -164,7 +178,7 @@ func (l logged) allMastersAreDestroyed(t *testing.T) {
 
 // count raises a counter ten times a second, and lets a disaster happen after some writes. The
 // result checks for how long the acknowledged writes are missing.
-func (l logged) count(t *testing.T, writes int, disaster func()) (lost func(limit time.Duration)) {
+func (l *logged) count(t *testing.T, writes int, disaster func()) (lost func(limit time.Duration)) {
 	config, err := clientcmd.BuildConfigFromFlags("", kubeconfigOf(t, l.path))
 	if err != nil {
 		t.Fatal(err)
