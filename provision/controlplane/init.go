@@ -35,12 +35,30 @@ func Init(k *node.Kit) phase.Phase {
 	return gate.Watched(k.Session, ih, phase.Phase{
 		Name: "init", Host: ih.Name,
 		Done:        func(ctx context.Context) (bool, error) { return initFinished(ctx, k) },
-		Do:          func(ctx context.Context) error { return runInit(ctx, k) },
+		Do:          func(ctx context.Context) error { return initWhileLoading(ctx, k) },
 		Gate:        []phase.Check{gate.QuorumWhileJoining(k.Session, "init "+ih.Name, k.First), gate.ComponentsRunning(k.Session, ih)},
 		GateTimeout: timing.JoinTimeout,
 		ForAll:      true,
 		Explain:     func(ctx context.Context) ([]phase.Change, error) { return explainInit(ctx, k) },
 	})
+}
+
+// initWhileLoading outlasts the four minutes that kubeadm gives the control plane. If etcd or the API server still
+// loads a backup by then, it waits for them, and runs init again.
+func initWhileLoading(ctx context.Context, k *node.Kit) error {
+	err := runInit(ctx, k)
+	if err == nil || !k.StartsFromBackup() {
+		return err
+	}
+	if work, _ := gate.Loading(k.Session, k.First)(ctx); work.What == "" { // also if the host does not answer
+		return err
+	}
+	waiting, cancel := phase.WithStallTimeout(ctx, timing.RestartTimeout, 0)
+	defer cancel()
+	if stalled := phase.Wait(waiting, gate.UnlessCrashing(k.Session, k.First, time.Now(), gate.APIReady(k.Session, k.First))); stalled != nil {
+		return errors.Join(stalled, err)
+	}
+	return runInit(ctx, k)
 }
 
 func runInit(ctx context.Context, k *node.Kit) error {

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/ha-install/ha-install/inventory"
 	"github.com/ha-install/ha-install/provision/failure"
@@ -62,6 +63,29 @@ func TestABackupIsRestoredOntoOtherHosts(t *testing.T) {
 		}
 		if tally, err := scenario.RestoreAll(t.Context(), w, c, dirs[0], lost.Options, nil, nil); err != nil || tally.Changed > 0 {
 			t.Errorf("a second restore changed %d, error %v", tally.Changed, err)
+		}
+	})
+}
+
+func TestARestoreOntoOtherHostsOutlastsKubeadmsWait(t *testing.T) {
+	t.Parallel()
+	const database, loading = 4 << 30, 6 * time.Minute
+	c, dirs := scenario.NewHostsCluster(t), scenario.BaseDirs(t)
+	lost := scenario.LoseAll(t, clusters.Prod(), dirs[0])
+	start := lost.Onto(t, c)
+	fakeclock.Run(t, func(t *testing.T) {
+		w := start.World(t, c)
+		w.Slow = true
+		w.Weigh(database, database, sim.Pace{Link: 1 << 30, Disk: database / int64(loading/time.Second)})
+		loaded := false
+		_, err := scenario.RestoreAll(t.Context(), w, c, dirs[0], lost.Options, nil, func(e phase.Event) {
+			loaded = loaded || e.Phase == "init" && strings.Contains(e.Message, "loads its database")
+		})
+		if err != nil || !loaded {
+			t.Fatalf("init has waited for the database: %t; %v", loaded, err)
+		}
+		if bad := lost.NotRestored(w, c); bad != "" {
+			t.Error(bad)
 		}
 	})
 }
