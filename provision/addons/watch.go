@@ -24,6 +24,8 @@ const (
 	// often crashes only until its database is up.
 	hopelessAfter = 18 * time.Second
 	surveyEvery   = 2 * time.Second
+	// surveyRest makes the pause after a survey that many times as long as the survey, which grows with the cluster.
+	surveyRest = 4
 )
 
 // watch follows the pods and events of an addon during a wait, and ends a hopeless one.
@@ -31,8 +33,8 @@ type watch struct {
 	cluster *cluster
 	ours    []ref
 
-	surveyed time.Time
-	last     diagnosis
+	nextSurvey time.Time
+	last       diagnosis
 	// calmSince is when the last pod had started, and counts are those of the troubles then.
 	calmSince   time.Time
 	counts      map[string]int
@@ -44,12 +46,12 @@ func (in *installation) watch() *watch { return &watch{cluster: in.cluster, ours
 // explain adds what is known about the waiting objects to err, which is about the first of them.
 // The result is final if waiting cannot help.
 func (w *watch) explain(ctx context.Context, waiting []*unstructured.Unstructured, err error) error {
-	if time.Since(w.surveyed) >= surveyEvery {
+	if began := time.Now(); !began.Before(w.nextSurvey) {
 		// Without a survey, the wait merely lasts until its timeout.
 		if s, err := w.cluster.survey(ctx, w.namespaces(waiting)); err == nil {
 			w.record(s.diagnose(w.ours, waiting), time.Now())
 		}
-		w.surveyed = time.Now()
+		w.nextSurvey = time.Now().Add(max(surveyEvery, surveyRest*time.Since(began)))
 	}
 	return w.verdict(err, time.Now())
 }
