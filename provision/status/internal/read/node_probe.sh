@@ -32,7 +32,9 @@ set --
 for path in "$etcd_dir".ha-install-* "$etcd_dir"/member.ha-install-* "$etcd_dir"/restore-* "$etcd_dir"/survivor \
 	/var/lib/ha-install/restore/* /var/lib/ha-install/before.ha-install-* /var/lib/kubelet/pki/*.ha-install-* \
 	/etc/kubernetes.ha-install-* /etc/kubernetes/*.ha-install-* /etc/kubernetes/*/*.ha-install-* /etc/kubernetes/pki/etcd/*.ha-install-* \
-	/etc/cni/net.d/*.ha-install-* /etc/haproxy/*.ha-install-* /etc/keepalived/*.ha-install-*; do
+	/etc/cni/net.d/*.ha-install-* /etc/haproxy/*.ha-install-* /etc/keepalived/*.ha-install-* \
+	/var/lib/containerd/*.ha-install-* /var/lib/containerd/*/*.ha-install-*; do
 	[ ! -e "$path" ] || set -- "$@" "$path"
 done
-[ $# = 0 ] || du -s -k -x -- "$@" 2>/dev/null | sed 's/^/aside=/'
+# A runtime's old images come last, because they can be more files than du counts in that time.
+[ $# = 0 ] || timeout 2 du -s -k -x -- "$@" 2>/dev/null | sed 's/^/aside=/'
