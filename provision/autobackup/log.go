@@ -90,9 +90,6 @@ func (t ScheduledRun) logMaster(ctx context.Context) changelog.Master {
 	return m
 }
 
-// evictionPercent is the free share of a disk below which the kubelet evicts pods, by its default for images.
-const evictionPercent = 15
-
 // logShortage keeps the space for the next backup and for repairs, and keeps the kubelet from evicting pods.
 func (t ScheduledRun) logShortage() (int64, error) {
 	if err := os.MkdirAll(t.Config.Directory, 0o700); err != nil {
@@ -107,7 +104,8 @@ func (t ScheduledRun) logShortage() (int64, error) {
 		database = info.Size()
 	}
 	block := int64(disk.Bsize) //nolint:unconvert // macOS has another type
-	reserve := max(int64(disk.Blocks)*block/100*evictionPercent, diskspace.ForRepairs(database)) + backupHeadroom + database
+	kubelet, _ := os.ReadFile(filepath.Join(t.Root, kubehost.KubeletConfig)) // without it, the defaults hold
+	reserve := max(diskspace.Eviction(int64(disk.Blocks)*block, kubelet), diskspace.ForRepairs(database)) + backupHeadroom + database
 	return reserve - int64(disk.Bavail)*block, nil
 }
 

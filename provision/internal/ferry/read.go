@@ -12,6 +12,7 @@ import (
 
 	"github.com/ha-install/ha-install/provision/backup"
 	"github.com/ha-install/ha-install/provision/host"
+	"github.com/ha-install/ha-install/provision/internal/diskspace"
 	"github.com/ha-install/ha-install/provision/layout"
 	"github.com/ha-install/ha-install/provision/quorum"
 	"github.com/ha-install/ha-install/templates/timing"
@@ -26,6 +27,8 @@ type Disk struct {
 	Tools       []string
 	Paths       []string          // the snapshots of a restore, and the stores' directories, drafts included
 	Files       map[string][]byte // the stores' manifests and marks, by path
+
+	kubeletConfig []byte
 }
 
 // Survey reads a master's disk, and those stores of backups on it.
@@ -42,6 +45,8 @@ func Survey(ctx context.Context, h host.Reader, stores ...string) (Disk, error) 
 		case "space":
 			_, err = fmt.Sscan(value, &d.Free, &d.Total)
 			d.Free, d.Total = d.Free<<10, d.Total<<10
+		case "kubelet":
+			d.kubeletConfig, err = base64.StdEncoding.DecodeString(value)
 		case "tool":
 			d.Tools = append(d.Tools, value)
 		case "path":
@@ -57,12 +62,9 @@ func Survey(ctx context.Context, h host.Reader, stores ...string) (Disk, error) 
 	return d, nil
 }
 
-// evictionPercent is the share of free disk below which a kubelet evicts pods by default.
-const evictionPercent = 15
-
 // Fits reports whether a file leaves that many bytes free, and does not make the kubelet begin to evict pods.
 func (d Disk) Fits(size, reserve int64) bool {
-	threshold := d.Total / 100 * evictionPercent
+	threshold := diskspace.Eviction(d.Total, d.kubeletConfig)
 	evicts := d.Free >= threshold && d.Free-size < threshold
 	return d.Free-size >= reserve && !evicts
 }

@@ -1,5 +1,5 @@
 # shellcheck shell=sh
-# Prints a master's free and total KiB, its tools, and what its stores of backups hold.
+# Prints a master's free and total KiB, its kubelet's configuration, its tools, and what its stores of backups hold.
 # The arguments are the directory of a restore's snapshot, and then the stores.
 set -u
 restore=$1
@@ -7,6 +7,7 @@ shift
 disk=${restore%/*}
 until [ -d "$disk" ]; do disk=$(dirname "$disk"); done
 df -k --output=avail,size "$disk" | tail -n 1 | { read -r free total && echo "space $free $total"; }
+echo "kubelet $(base64 -w 0 2>/dev/null </var/lib/kubelet/config.yaml)"
 for tool in etcdctl perl; do
 	if command -v "$tool" >/dev/null; then echo "tool $tool"; fi
 done
