@@ -43,12 +43,15 @@ func (l *logged) logGoesOn(t *testing.T) {
 	turnOn(t, "cp-2")
 	awaitFaultless(t, l.path, 3*time.Minute)
 
-	l.path = writeInventory(t, nil, func(d document) {
+	changed := writeInventory(t, nil, func(d document) {
 		l.edit(d)
 		flag := map[string]any{"extraArgs": []any{map[string]any{"name": "max-wals", "value": "6"}}}
-		changed := map[string]any{"etcd": map[string]any{"local": flag}}
-		d.spec()["kubeadm"] = fields.Merge(map[string]any{"clusterConfiguration": changed}, section(d.spec(), "kubeadm"))
+		etcd := map[string]any{"etcd": map[string]any{"local": flag}}
+		d.spec()["kubeadm"] = fields.Merge(map[string]any{"clusterConfiguration": etcd}, section(d.spec(), "kubeadm"))
 	})
+	if err := os.Rename(changed, l.path); err != nil { // the later parts need it, too
+		t.Fatal(err)
+	}
 	marks = append(marks, markDuring(t, "upgrade", "upgrade", "--yes", "--backup-directory", t.TempDir(), l.path))
 	bareAgain(t, "cp-3")
 	marks = append(marks, markDuring(t, "replace", "replace", "--confirm", "cp-3", "--backup-directory", t.TempDir(), l.path, "cp-3"))
