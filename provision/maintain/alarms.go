@@ -87,7 +87,7 @@ func (d disarming) quorumDespiteAlarms(title string) phase.Check {
 // othersVote passes whatever the absent members are: dead, at another address, or learners.
 func (d disarming) othersVote(title string, o etcd.Options) phase.Check {
 	return phase.Check{Name: "quorum", Run: func(ctx context.Context) error {
-		v := d.Etcd.Probe(ctx, o)
+		v := d.absent.all.Probe(ctx, o)
 		for _, ih := range d.Remaining(d.Cluster.ControlPlanes()) {
 			if !votes(v, ih) {
 				return &quorum.Error{What: title, Verdict: v, Reason: ih.Name + " is not a healthy voter", Run: "the same command again"}

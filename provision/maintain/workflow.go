@@ -69,6 +69,8 @@ func inTurns(w session.Workflow) session.Workflow {
 type absences struct {
 	masters []string // of the inventory, that have no healthy voter
 	members bool     // etcd lists a member that is not a healthy voter
+	// all also knows the hosts of those members, which the run's own client would report as ghosts.
+	all *etcd.Members
 }
 
 // votes reports whether a master has a healthy voter in a cluster with quorum.
@@ -86,6 +88,7 @@ func withoutAbsent(verb func(absences) session.Workflow) session.Workflow {
 		absent := absences{
 			masters: inventory.HostNames(slices.DeleteFunc(s.Cluster.ControlPlanes(), takesPart)),
 			members: v.Healthy < v.Voters || v.Learners > 0,
+			all:     s.Etcd,
 		}
 		if len(absent.masters) == 0 || !v.State.HasQuorum() {
 			return verb(absences{}).Open(ctx, s)

@@ -1,6 +1,9 @@
 package walk
 
-import "testing"
+import (
+	"strings"
+	"testing"
+)
 
 func TestAFullEtcdThatLacksAMember(t *testing.T) {
 	t.Parallel()
@@ -22,6 +25,9 @@ func TestAFullEtcdThatLacksAMember(t *testing.T) {
 			o.must(disarm)
 			if o.World.Alarms() > 0 {
 				t.Error("an alarm is left")
+			}
+			if strings.Contains(o.Said, "ghost") {
+				t.Errorf("it takes the absent member for a stranger:\n%s", o.Said)
 			}
 			o.PowerOn("cp-2")
 		}},
