@@ -89,8 +89,9 @@ func (m *Members) Observe(ctx context.Context, o Options) quorum.Observation {
 	led := make(chan *conn, len(m.targets)) // members with a leader, as they come
 	var once, each sync.WaitGroup
 	once.Go(func() { m.askOnce(ctx, led, &obs) })
+	roll := newRollCall(len(m.targets))
 	for i, t := range m.targets {
-		each.Go(func() { obs.Views[i], conns[i] = m.view(ctx, t, led, o) })
+		each.Go(func() { obs.Views[i], conns[i] = m.view(ctx, t, led, roll, o) })
 	}
 	each.Wait()
 	close(led)
@@ -113,9 +114,10 @@ func (m *Members) Observe(ctx context.Context, o Options) quorum.Observation {
 }
 
 // view probes one target over its own connection, or else through other hosts.
-func (m *Members) view(ctx context.Context, t Target, led chan<- *conn, o Options) (quorum.View, *conn) {
+func (m *Members) view(ctx context.Context, t Target, led chan<- *conn, roll *rollCall, o Options) (quorum.View, *conn) {
 	v := quorum.View{Host: t.Name, PeerURL: t.PeerURL}
 	c, first := m.find(ctx, t, &v)
+	roll.note(t.PeerURL, c != nil)
 	m.inOrder(v.Attempts)
 	if c != nil {
 		v.First = first
@@ -127,7 +129,7 @@ func (m *Members) view(ctx context.Context, t Target, led chan<- *conn, o Option
 		if o.Disk && v.Via == "" {
 			disk.Go(func() { figures, _ = readMetrics(ctx, t) }) // an error only costs a warning
 		}
-		m.details(ctx, c, &v)
+		m.details(ctx, c, &v, roll)
 		disk.Wait()
 		v.FsyncP99 = figures.fsyncP99()
 		figures.addQuota(v.Last)
@@ -145,8 +147,8 @@ func (m *Members) inOrder(attempts []quorum.Attempt) {
 }
 
 // details runs the remaining queries on a member in parallel, then fetches its status
-// again. By then it must have applied what the leader had at the start.
-func (m *Members) details(ctx context.Context, c *conn, v *quorum.View) {
+// again. By then it must have applied what the leader had at the start. roll may be nil.
+func (m *Members) details(ctx context.Context, c *conn, v *quorum.View, roll *rollCall) {
 	var wg sync.WaitGroup
 	// Hung requests must leave time for the final status.
 	asked, cancel := ctx, context.CancelFunc(func() {})
@@ -159,12 +161,18 @@ func (m *Members) details(ctx context.Context, c *conn, v *quorum.View) {
 		wg.Go(func() {
 			v.Linearizable = repeated(asked, func(ctx context.Context) quorum.Read { return c.read(clientv3.WithRequireLeader(ctx)) })
 		})
+		agreeing, giveUp := context.WithCancel(asked)
+		defer giveUp()
 		wg.Go(func() {
 			l, err := c.list(asked, true)
 			v.Local, v.LocalErr = l, text(err)
+			if v.First.Leader == 0 && roll != nil && roll.rulesOutElection(agreeing, l) {
+				giveUp()
+			}
 		})
 		wg.Go(func() {
-			r := repeated(asked, func(ctx context.Context) listing {
+			defer giveUp()
+			r := repeated(agreeing, func(ctx context.Context) listing {
 				l, err := c.list(ctx, false)
 				return listing{l, err}
 			})
@@ -294,7 +302,7 @@ func (m *Members) ghostView(ctx context.Context, g quorum.Listed) (quorum.View, 
 	m.inOrder(v.Attempts)
 	if c != nil {
 		v.First = first
-		m.details(ctx, c, &v)
+		m.details(ctx, c, &v, nil)
 	}
 	v.DownSince = m.downSince(v.PeerURL, v.Last != nil)
 	return v, c

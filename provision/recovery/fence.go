@@ -24,13 +24,14 @@ import (
 // excluded hosts.
 func (rc *recovery) fenceOldCluster(r *restore.InPlace) []phase.Stage {
 	stillLost := phase.Check{Name: "confirmation that quorum is lost and the lost hosts are offline", Run: func(ctx context.Context) error {
-		if v := rc.Etcd.ProbeSettled(ctx, etcd.Options{ReadOnly: true, Inputs: true}); !r.Resumed && v.State.HasQuorum() {
-			return phase.Final(refuseRebuild())
+		alive := make(chan error, 1) // both wait for the lost hosts' whole timeout
+		go func() { alive <- liveness.RequireDead(ctx, rc.Session, rc.unreachableHosts()) }()
+		v := rc.Etcd.ProbeSettled(ctx, etcd.Options{ReadOnly: true, Inputs: true})
+		err := <-alive
+		if !r.Resumed && v.State.HasQuorum() {
+			err = refuseRebuild()
 		}
-		if err := liveness.RequireDead(ctx, rc.Session, rc.unreachableHosts()); err != nil {
-			return phase.Final(err)
-		}
-		return nil
+		return phase.Final(err)
 	}}
 	out := &etcddata.Rebuild{Kit: rc.Kit, Seen: rc.seen, Note: r.Note}
 	var fenced []inventory.Host
