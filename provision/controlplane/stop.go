@@ -7,8 +7,11 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/ha-install/ha-install/inventory"
 	"github.com/ha-install/ha-install/provision/host"
 	"github.com/ha-install/ha-install/provision/kubehost"
+	"github.com/ha-install/ha-install/provision/layout"
+	"github.com/ha-install/ha-install/provision/phase"
 	"github.com/ha-install/ha-install/provision/system"
 	"github.com/ha-install/ha-install/templates/timing"
 )
@@ -114,6 +117,11 @@ done
 
 // StepGracefulShutdown names the detached step that runs GracefulShutdownScript.
 const StepGracefulShutdown = "apiserver-goodbye"
+
+// ShutDownAPIServer runs GracefulShutdownScript on a master.
+func ShutDownAPIServer(ctx context.Context, h host.Host, ih inventory.Host) error {
+	return kubehost.RunStep(ctx, h, StepGracefulShutdown, phase.Sayer(ctx), "sh", "-c", GracefulShutdownScript, "sh", layout.APIArgument(ih))
+}
 
 // StartKubeletAfterFailure starts the kubelet if err comes from a failed step. A step that
 // stopped the kubelet and was then killed cannot restart it.

@@ -14,7 +14,6 @@ import (
 	"github.com/ha-install/ha-install/provision/internal/hostio"
 	"github.com/ha-install/ha-install/provision/internal/keep"
 	"github.com/ha-install/ha-install/provision/internal/rehearse"
-	"github.com/ha-install/ha-install/provision/kubehost"
 	"github.com/ha-install/ha-install/provision/layout"
 	"github.com/ha-install/ha-install/provision/node"
 	"github.com/ha-install/ha-install/provision/phase"
@@ -147,8 +146,7 @@ func (r *removal) removeMember() phase.Phase {
 			if err := controlplane.MoveLeadershipFrom(ctx, r.current.Session, r.leaving); err != nil {
 				return err
 			}
-			argv := []string{"sh", "-c", controlplane.GracefulShutdownScript, "sh", "--advertise-address=" + r.leaving.IP().String()}
-			if err := kubehost.RunStep(ctx, r.current.On(r.Host), controlplane.StepGracefulShutdown, phase.Sayer(ctx), argv...); err != nil {
+			if err := controlplane.ShutDownAPIServer(ctx, r.current.On(r.Host), r.leaving); err != nil {
 				return err
 			}
 			if _, err := gate.Allow(ctx, r.current.Session, r.operation(), etcd.PreGateBudget); err != nil {

@@ -11,7 +11,6 @@ import (
 	"github.com/ha-install/ha-install/provision/etcddata"
 	"github.com/ha-install/ha-install/provision/failure"
 	"github.com/ha-install/ha-install/provision/gate"
-	"github.com/ha-install/ha-install/provision/kubehost"
 	"github.com/ha-install/ha-install/provision/layout"
 	"github.com/ha-install/ha-install/provision/phase"
 	"github.com/ha-install/ha-install/provision/quorum"
@@ -125,8 +124,7 @@ func (m *masters) workflow(begin func() error) session.Workflow {
 		if err := begin(); err != nil {
 			return err
 		}
-		argv := []string{"sh", "-c", controlplane.GracefulShutdownScript, "sh", "--advertise-address=" + m.self.IP().String()}
-		return kubehost.RunStep(ctx, m.On(m.self.Name), controlplane.StepGracefulShutdown, phase.Sayer(ctx), argv...)
+		return controlplane.ShutDownAPIServer(ctx, m.On(m.self.Name), m.self)
 	}
 	step := phase.Phase{
 		Name: "defragment", Host: m.self.Name,

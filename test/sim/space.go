@@ -172,6 +172,10 @@ func (s *etcdServer) judgeDefragmentation(m *member) {
 		s.h.clientsSentAway = false
 		return
 	}
+	const blocksForSeconds = 256 << 20
+	if w.etcd.space.of(m.id).inUse > blocksForSeconds && s.h.apiUp() && !w.exceeded() {
+		w.accuse("%s was defragmented for seconds while its API server kept its clients", m.name)
+	}
 	if voters > 1 && w.leader() == m {
 		w.accuse("%s was defragmented while it led", m.name)
 	}
