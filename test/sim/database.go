@@ -81,7 +81,8 @@ func (h *Host) database() []byte {
 		ids = append(ids, m.id)
 	}
 	objects := append(h.stored(), h.ballast()...)
-	return snapdb.Sent(snapdb.Labelled(h.w.t, h.labelSnapshot(), max(e.revision, 1), objects, e.space.full, ids...)) // an empty database is not a valid snapshot
+	label, revision := h.labelSnapshot()
+	return snapdb.Sent(snapdb.Labelled(h.w.t, label, revision, objects, e.space.full, ids...))
 }
 
 // stored returns the objects that a restore reads, as this host's API server stores them, if

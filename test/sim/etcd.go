@@ -35,6 +35,7 @@ type etcdState struct {
 	token    string    // token of the restore that created the cluster, or ""
 	bump     string    // requested revision bump; recorded, not applied
 	snapshot string    // the label of that restore's snapshot
+	history  *history  // see KeepLog
 
 	unpacked int               // number of data directories unpacked from snapshots
 	made     map[uint64]string // the unpacked directory that each member has voted with

@@ -100,8 +100,8 @@ func (h *Host) Unpack(snapshot, token, name, cluster, bump string) []func() erro
 			}
 			h.Put(dir+".part/member/id", 0o600, fmt.Sprint(idOf(token, name)))
 			h.Put(dir+".part/member"+initialInMark, 0o600, cluster+" "+bump)
-			if label := snapshotLabel.Find(h.Files[snapshot].Content); label != nil {
-				h.Put(dir+".part/member"+labelMark, 0o600, string(label))
+			if label := h.w.labelOf(h.Files[snapshot].Content); label != "" {
+				h.Put(dir+".part/member"+labelMark, 0o600, label)
 			}
 			h.w.etcd.unpacked++
 			h.Put(dir+".part/member"+madeMark, 0o600, fmt.Sprint(h.w.etcd.unpacked))

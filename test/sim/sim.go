@@ -106,6 +106,7 @@ type World struct {
 	seals     int                  // the pieces of snapshots that were sealed
 	written   int                  // the calls of Write that were acknowledged
 	snapshots map[string]*contents // by their labels; see KeepSnapshots
+	logTo     string               // see KeepLog
 }
 
 // Script stands in for a shell script that the product sends, under its exact

@@ -19,10 +19,12 @@ type contents struct {
 	api           *kubeapi.Server
 	encryptedWith map[string]string
 	space         space
+	revision      int64
+	history       *history // of its cluster
 }
 
 func (w *World) contents() *contents {
-	return &contents{w.API.Clone(), maps.Clone(w.etcd.encryptedWith), w.etcd.space.clone()}
+	return &contents{w.API.Clone(), maps.Clone(w.etcd.encryptedWith), w.etcd.space.clone(), max(w.etcd.revision, 1), w.history()}
 }
 
 // takesWrites reports whether a client could store an object now.
@@ -61,6 +63,7 @@ func (w *World) Write() (name string) {
 	}
 	w.etcd.revision++
 	w.API.Set("configmaps", Shop, name, kubeapi.Object{"data": kubeapi.Object{"order": name}})
+	w.record(before)
 	return name
 }
 
@@ -96,18 +99,18 @@ var snapshotLabel = regexp.MustCompile(`simulated snapshot \d+\.`)
 // labelMark is the file in a member's data that names the snapshot from which it was unpacked.
 const labelMark = "/snapshot"
 
-// labelSnapshot keeps what the host's member holds, and returns the text by which Unpack finds it again.
-func (h *Host) labelSnapshot() string {
+// labelSnapshot keeps what the host's member holds, and returns the text by which Unpack finds it again, and its revision.
+func (h *Host) labelSnapshot() (label string, revision int64) {
 	w := h.w
 	if w.snapshots == nil {
-		return ""
+		return "", max(w.etcd.revision, 1) // an empty database is not a valid snapshot
 	}
-	label := fmt.Sprintf("simulated snapshot %d.", len(w.snapshots))
+	label = fmt.Sprintf("simulated snapshot %d.", len(w.snapshots))
 	w.snapshots[label] = h.stopped
 	if voting, _ := w.connectedVoters(); h.stopped == nil || slices.Contains(voting, h.listed()) && w.quorate() {
 		w.snapshots[label] = w.contents()
 	}
-	return label
+	return label, w.snapshots[label].revision
 }
 
 // load gives a restored cluster the contents of its snapshot.

@@ -25,6 +25,12 @@ func record(revision int64) (name, value []byte) {
 	return recordOf(revision, Object{fmt.Appendf(nil, "/registry/%d", revision), bytes.Repeat([]byte("x"), 200)})
 }
 
+// Record returns what etcd stores for a revision, as a watch delivers it.
+func Record(revision int64) []byte {
+	_, value := record(revision)
+	return value
+}
+
 func recordOf(revision int64, o Object) (name, value []byte) {
 	name = make([]byte, 17)
 	binary.BigEndian.PutUint64(name, uint64(revision))

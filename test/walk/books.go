@@ -23,6 +23,8 @@ type books struct {
 	clusters map[string][]string
 	// backups has what each backup must hold, by its path.
 	backups map[string][]string
+	// moments are those of the log of changes, oldest first.
+	moments []moment
 	// reset is set once the operator has given up all data, until a new cluster takes writes.
 	reset bool
 }
@@ -44,6 +46,7 @@ func (o *Operator) write() {
 	}
 	if name := o.World.Write(); name != "" {
 		o.books.clusters[o.cluster()] = append(slices.Clone(o.books.clusters[o.cluster()]), name)
+		o.noteMoment()
 	}
 }
 
@@ -76,7 +79,11 @@ func (o *Operator) account(c command, had []string, note state.RestoreNote) {
 		o.wrong("the backups: %v", err)
 	}
 	for _, b := range taken {
-		if _, known := o.books.backups[b.Path]; !known {
+		switch _, known := o.books.backups[b.Path]; {
+		case known:
+		case b.Manifest.Derived != nil:
+			o.books.backups[b.Path] = o.books.writesAt(c.at)
+		default:
 			o.books.backups[b.Path] = had
 		}
 	}
@@ -92,6 +99,10 @@ func (o *Operator) account(c command, had []string, note state.RestoreNote) {
 		return
 	}
 	switch former, resumed := o.books.clusters[note.Former]; {
+	case c.at == latest && note.Manifest.Derived != nil: // it keeps the meaning that it had for an interrupted run
+		o.books.clusters[note.Token] = o.books.backups[note.From]
+	case c.at != "":
+		o.books.clusters[note.Token] = o.books.writesAt(c.at)
 	case c.verb == "restore":
 		o.books.clusters[note.Token] = o.books.backups[c.from]
 	case resumed && note.Former != "":

@@ -98,6 +98,9 @@ func (s *Sites) Take(t *testing.T, w Walk) (wrong, transcript []string) {
 		if w.Seed != 0 { // not while it is shrunk
 			o.tally = &s.Tally
 		}
+		if slices.ContainsFunc(w.Moves, Move.toMoment) {
+			o.KeepLog()
+		}
 		for _, m := range w.Moves {
 			if len(o.Wrong) == 0 {
 				o.Make(m)
@@ -173,10 +176,10 @@ func (o *Operator) Make(m Move) {
 		kill = Kill{Point: m.Strike, Victim: victim}
 	}
 	err := o.Run(line, file, kill)
-	if m.undisturbed() {
-		o.tally.count(m.What, err == nil && o.points > 0)
-	}
 	c, _ := parse(line) // it has run
+	if m.undisturbed() {
+		o.tally.count(c.kind(m), err == nil && o.points > 0)
+	}
 	changed := err == nil || errors.Is(err, ErrKilled) || o.changed
 	switch {
 	case !changed && len(o.Files) > files:
@@ -272,7 +275,10 @@ func recoverQuorum(o *Operator, m Move) string {
 	return "ha-install recover INVENTORY"
 }
 
-func restoreBackup(o *Operator, _ Move) string {
+func restoreBackup(o *Operator, m Move) string {
+	if o.logs && m.toMoment() {
+		return restoreMoment(o, m)
+	}
 	if o.newest == "" && o.Backup() == "" {
 		return ""
 	}

@@ -47,6 +47,7 @@ type Operator struct {
 	spare   int // the number of the next master that was never used
 	books   books
 	newest  string
+	logs    bool // see KeepLog
 	rebuilt bool // from a snapshot
 	changed bool // by the last command
 	points  int  // the cut points of the last command

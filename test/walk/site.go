@@ -119,6 +119,7 @@ type Sites struct {
 // NewSites writes the bundles and the CA sets.
 func NewSites(t *testing.T) *Sites {
 	s := &Sites{dirs: scenario.BaseDirs(t), states: map[Layout]*sim.State{}}
+	readFirstLog(t)
 	chart := bundle.Item{Path: "addons/" + upstream.CiliumChartName, Kind: bundle.KindAddon, Version: inventory.DefaultCiliumVersion, Mode: 0o644}
 	for version, packages := range map[string]string{clusters.OlderVersion: "0", clusters.WantedVersion: "1"} {
 		scenario.WriteBundleFor(t, filepath.Join(s.dirs[0], bundleOf(version, inventory.CNICilium)), version, map[string]string{"": packages}, chart)

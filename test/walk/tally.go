@@ -43,3 +43,11 @@ func (t *Tally) Report() (table string, starved []string) {
 	}
 	return b.String(), starved
 }
+
+// kind returns the row in which the command of a move is counted.
+func (c command) kind(m Move) string {
+	if c.at != "" {
+		return m.What + " to a moment"
+	}
+	return m.What
+}

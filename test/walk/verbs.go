@@ -30,7 +30,7 @@ type command struct {
 	args        []string // after the program's name
 	verb        string
 	hosts, with []string
-	from        string
+	from, at    string
 	dead        bool
 	flags       *cobra.Command // after it has parsed args
 }
@@ -55,6 +55,9 @@ func parse(line string) (c command, err error) {
 	c.verb, c.hosts, c.flags = strings.TrimPrefix(verb.CommandPath(), "ha-install "), flags.Args()[1:], verb
 	c.with, _ = flags.GetStringSlice("with") // each is zero if the verb lacks the flag
 	c.from, _ = flags.GetString("from")
+	if at := flags.Lookup("at"); at != nil {
+		c.at = at.Value.String()
+	}
 	c.dead, _ = flags.GetBool("dead")
 	return c, nil
 }
