@@ -20,6 +20,7 @@ type candidate struct {
 	path     string // a directory on this machine, or a URL
 	manifest backup.Manifest
 	onMaster *onmasters.Backup
+	pushed   bool // it is the snapshot that an interrupted run has given a master
 }
 
 // backups is what a recovery knows of the backups on this machine and on the masters.
@@ -49,12 +50,15 @@ func (rc *recovery) findBackups(ctx context.Context) error {
 		}
 	}
 	for _, b := range masters.Backups() {
-		found.candidates = append(found.candidates, candidate{b.URL(), b.Manifest, &b})
+		found.candidates = append(found.candidates, candidate{path: b.URL(), manifest: b.Manifest, onMaster: &b})
 	}
 	for _, e := range local {
 		if e.Err == nil {
-			found.candidates = append(found.candidates, candidate{e.Path, e.Manifest, nil})
+			found.candidates = append(found.candidates, candidate{path: e.Path, manifest: e.Manifest})
 		}
+	}
+	if rc.hasPushedSnapshot() { // its backup may have died with the only master that had it
+		found.candidates = append(found.candidates, candidate{path: rc.note.From, manifest: rc.note.Manifest, pushed: true})
 	}
 	found.want.Cluster, found.want.CASHA256 = rc.Cluster.Metadata.Name, snapshot.CAFingerprint(ctx, rc.Session)
 	found.want.FormerCAs = snapshot.FormerCAs(ctx, rc.Session)
@@ -64,6 +68,16 @@ func (rc *recovery) findBackups(ctx context.Context) error {
 	})
 	rc.backups = found
 	return ctx.Err()
+}
+
+// hasPushedSnapshot reports whether a master has the snapshot of the interrupted run, with the checksum of its note.
+func (rc *recovery) hasPushedSnapshot() bool {
+	for _, m := range rc.seen {
+		if m.Pushed && rc.note != nil && !rc.note.Done && m.Note.SHA256 == rc.note.SHA256 {
+			return true
+		}
+	}
+	return false
 }
 
 // chooseWay verifies a backup only if the choice rests on it. Reading a large one would prolong the outage.
@@ -104,6 +118,9 @@ func (rc *recovery) verifyBest(ctx context.Context) error {
 }
 
 func (rc *recovery) verify(ctx context.Context, c candidate) (etcddata.Source, error) {
+	if c.pushed {
+		return etcddata.SourceOfNote(*rc.note), nil
+	}
 	if c.onMaster == nil {
 		return etcddata.VerifiedSource(ctx, c.path, rc.backups.want, rc.Cluster.Metadata.Name)
 	}
@@ -116,5 +133,7 @@ func (rc *recovery) verify(ctx context.Context, c candidate) (etcddata.Source, e
 
 // onAMaster reports whether a master has a backup with that manifest's snapshot.
 func (b backups) onAMaster(m backup.Manifest) bool {
-	return slices.ContainsFunc(b.candidates, func(c candidate) bool { return c.onMaster != nil && c.manifest.Snapshot.SHA256 == m.Snapshot.SHA256 })
+	return slices.ContainsFunc(b.candidates, func(c candidate) bool {
+		return (c.onMaster != nil || c.pushed) && c.manifest.Snapshot.SHA256 == m.Snapshot.SHA256
+	})
 }

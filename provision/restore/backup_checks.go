@@ -41,7 +41,7 @@ type storage struct {
 // *ConflictError per problem.
 func (r *InPlace) checkAgainstCluster(ctx context.Context) error {
 	// A resumed run has been checked, and may lack the snapshot. Current data fits its own cluster.
-	if r.Resumed || r.SourceIsCurrent || r.restored != nil {
+	if r.Resumed || r.SourceIsCurrent || r.restored != nil || r.onlyPushed() {
 		return nil
 	}
 	masters, err := r.readStorage(ctx)

@@ -75,6 +75,19 @@ func (r *InPlace) isOnAMaster(ctx context.Context) bool {
 	return len(masters.WithSnapshot(r.Source.Manifest)) > 0
 }
 
+// onlyPushed reports whether the snapshot has outlived its backup, on a master to which an interrupted run had given it.
+func (r *InPlace) onlyPushed() bool {
+	if _, err := os.Stat(r.Source.File); err == nil || r.Source.File == "" {
+		return false
+	}
+	for _, m := range r.Seen {
+		if m.Pushed && m.Note.SHA256 == r.Source.Sum {
+			return true
+		}
+	}
+	return false
+}
+
 // transfers says how much crosses the operator's link.
 func (r *InPlace) transfers(safetyBytes int64) string {
 	text := "this machine sends up to " + units.Bytes(r.Source.Size) + " to one master, compressed, before the outage"
