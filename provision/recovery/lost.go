@@ -38,10 +38,14 @@ func (rc *recovery) unconfirmedLost() []string {
 func (rc *recovery) probeLost(ctx context.Context) (requireDead func() error, stop func()) {
 	ctx, cancel := context.WithCancel(ctx)
 	away := rc.unreachableHosts()
-	requireDead = sync.OnceValue(func() error { return liveness.RequireDead(ctx, rc.Session, away) })
+	probe := sync.OnceValue(func() error { return liveness.RequireDead(ctx, rc.Session, away) })
 	var early sync.WaitGroup
 	if len(rc.Lost) > 0 {
-		early.Go(func() { _ = requireDead() }) // its caller gets the same result
+		early.Go(func() { _ = probe() }) // requireDead gets the same result
+	}
+	requireDead = func() error {
+		early.Wait() // a fake clock would stand still while this waited inside the Once
+		return probe()
 	}
 	return requireDead, func() {
 		cancel()
