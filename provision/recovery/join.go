@@ -34,7 +34,8 @@ func (rc *recovery) joinBareMasters(ctx context.Context, run *phase.Runner) erro
 			empty = append(empty, m.name)
 		}
 	}
-	if bare && rc.hasBalancer() {
+	leftSickOut := rc.way.rebuilds() && len(rc.sick) > 0 // apply's steps refuse until such a master is cleaned
+	if bare && rc.hasBalancer() && !leftSickOut {
 		if err := rc.requireBalancers(); err != nil {
 			return err
 		}
@@ -58,7 +59,7 @@ func (rc *recovery) joinBareMasters(ctx context.Context, run *phase.Runner) erro
 		len(rc.facts.masters)-len(gone), len(rc.facts.masters))))
 }
 
-// join runs the stages of apply. After a rebuild or a reset, their refusal is a failure: the hosts have changed.
+// join runs the stages of apply.
 func (rc *recovery) join(ctx context.Context, run *phase.Runner) error {
 	rc.CanSpare(spare.Worker)
 	k, err := node.Open(ctx, rc.Session)
@@ -67,7 +68,7 @@ func (rc *recovery) join(ctx context.Context, run *phase.Runner) error {
 	}
 	stages, err := apply.AfterRepair(ctx, k)
 	if (rc.way.rebuilds() || rc.way == WayClean) && errors.As(err, new(*failure.ConflictError)) {
-		return errors.New("the cluster has quorum, but no master could join: " + err.Error())
+		return fmt.Errorf("the cluster has quorum, but no master could join: %w", err)
 	}
 	if err != nil {
 		return err

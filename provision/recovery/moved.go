@@ -3,7 +3,6 @@ package recovery
 import (
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"strings"
 
@@ -33,7 +32,7 @@ func AtNewAddresses(s *session.Session, o Options, voters int) (session.Job, err
 			return err
 		},
 		Preview: func(context.Context) ([]phase.Stage, error) { return planned, nil },
-		Then:    rc.move,
+		Then:    rc.noLateRefusal(rc.move),
 	}, nil
 }
 
@@ -95,7 +94,7 @@ func (rc *recovery) move(ctx context.Context, run *phase.Runner) error {
 		return m.readOffline && m.cluster == best.cluster && (m.termKnown || rc.voters < 2)
 	}
 	if few := rc.requireMajority(rc.facts.names(compared)); few != nil {
-		return errors.New(few.Error()) // not a refusal: the hosts' files have changed
+		return few
 	}
 	if !rc.way.rebuilds() {
 		return nil

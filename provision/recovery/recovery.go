@@ -34,7 +34,7 @@ func Workflow(o Options) session.Workflow {
 		}
 		// Each step of a recovery changes what the next one finds, so there is no fixed list.
 		return session.Job{
-			Hosts: rc.Session, Begin: rc.begin, Safe: rc.mayGoOn, Then: rc.execute, Preview: rc.preview,
+			Hosts: rc.Session, Begin: rc.begin, Safe: rc.mayGoOn, Then: rc.noLateRefusal(rc.execute), Preview: rc.preview,
 			Inputs: rc.PlanInputs, Summary: rc.summary,
 		}, nil
 	}
@@ -125,6 +125,21 @@ func (rc *recovery) assess(ctx context.Context) (err error) {
 	return rc.checkLost(requireDead)
 }
 
+// noLateRefusal keeps the promise that a refusal changes nothing. A recovery decides again after each of its parts, so a
+// conflict may show only when hosts have changed. It is a failure then.
+func (rc *recovery) noLateRefusal(work func(context.Context, *phase.Runner) error) func(context.Context, *phase.Runner) error {
+	return func(ctx context.Context, run *phase.Runner) error {
+		err := work(ctx, run)
+		if step, is := errors.AsType[*phase.Error](err); is && step.Phase == "verify-pods" { // it says that the data is restored, as for restore
+			return err
+		}
+		if rc.Unchanged() || !errors.As(err, new(*failure.ConflictError)) {
+			return err
+		}
+		return errors.New(err.Error())
+	}
+}
+
 // execute carries out the chosen way, until every reachable master votes.
 func (rc *recovery) execute(ctx context.Context, run *phase.Runner) error {
 	if err := rc.announce(ctx, run, "look"); err != nil {
@@ -189,8 +204,8 @@ func (rc *recovery) startMembers(ctx context.Context, run *phase.Runner) error {
 		}
 		rc.Way = WayNone
 		err := rc.reassess(ctx, run)
-		if rc.full && errors.As(err, new(*failure.ConflictError)) { // no refusal: the hosts have changed
-			return errors.New("the members run again, and " + err.Error())
+		if rc.full && err != nil {
+			return fmt.Errorf("the members run again, and %w", err)
 		}
 		return err
 	case rc.way == WaySurvivor && len(rc.unresponsive()) > 0:

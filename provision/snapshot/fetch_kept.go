@@ -21,6 +21,7 @@ const fetchPhase = "fetch-backup"
 
 // FetchAtEnd makes the running workflow end by fetching the backups of BeforeChange, also those of interrupted runs.
 // After a failure it does so only if etcd has quorum: the repair must not wait for the operator's link.
+// A run that was refused changes nothing, so it leaves the backups of earlier runs where they are.
 func FetchAtEnd(s *session.Session, o Options) {
 	s.Finally(func(ctx context.Context, run *phase.Runner, failed error) error {
 		masters, err := onmasters.Survey(ctx, s, onmasters.KeptStore(s.Cluster))
@@ -34,7 +35,7 @@ func FetchAtEnd(s *session.Session, o Options) {
 		if err != nil && len(due) == 0 {
 			run.Notify("warning: a master may still have the backup from before the change in " + onmasters.KeptDir + ": " + err.Error())
 		}
-		if failed != nil && (o.LeaveOnMasters || errors.As(failed, new(*phase.StoppedError)) || !hasQuorum(ctx, s)) {
+		if failed != nil && (o.LeaveOnMasters || s.Unchanged() || errors.As(failed, new(*phase.StoppedError)) || !hasQuorum(ctx, s)) {
 			for _, copies := range due {
 				run.Notify(whereItStays(copies))
 			}
