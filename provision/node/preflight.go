@@ -53,6 +53,7 @@ func RunPreflight(ctx context.Context, s *session.Session, software *bundle.Bund
 	if r := s.Admission().Rotation; r != nil {
 		options.RotatingCAs = []string{hostfacts.Fingerprint(r.OldCAPEM()), hostfacts.Fingerprint(r.Next.CAPEM())}
 	}
+	options.RotatingCAs = append(options.RotatingCAs, missedCAs(ctx, s)...)
 	if software != nil {
 		options.Architectures = software.Architectures()
 		options.Packages = slices.ContainsFunc(software.Manifest().Items, func(i bundle.Item) bool { return i.Kind == bundle.KindPackage })
@@ -102,6 +103,9 @@ func databaseSize(ctx context.Context, s *session.Session) int64 {
 // name.
 func runningCAFingerprint(ctx context.Context, s *session.Session) string {
 	for _, ih := range s.Cluster.ControlPlanes() {
+		if slices.Contains(s.Admission().MissedRotation, ih.Name) {
+			continue
+		}
 		h := s.On(ih.Name)
 		if seen, err := h.Stat(ctx, layout.EtcdMemberDir); err != nil || len(seen) == 0 {
 			continue
@@ -114,6 +118,16 @@ func runningCAFingerprint(ctx context.Context, s *session.Session) string {
 		}
 	}
 	return ""
+}
+
+// missedCAs returns the fingerprints of the masters that have missed a rotation. Their files are still this cluster's.
+func missedCAs(ctx context.Context, s *session.Session) (all []string) {
+	for _, name := range s.Admission().MissedRotation {
+		if pem, err := s.On(name).ReadFile(ctx, path.Join(kubehost.PKIDir, pki.CACert)); err == nil {
+			all = append(all, hostfacts.Fingerprint(pem))
+		}
+	}
+	return all
 }
 
 // Preflight is the first phase. It reports the findings of all hosts before any change.

@@ -133,7 +133,7 @@ func findSecrets(ctx context.Context, k *Kit) (*Secrets, error) {
 	}
 	for _, ih := range k.Cluster.ControlPlanes() {
 		s := held[ih.Name]
-		if s == nil || k.neverUsed(ih, held) {
+		if s == nil || k.neverUsed(ih, held) || slices.Contains(k.Admission().MissedRotation, ih.Name) {
 			continue
 		}
 		if found == nil {

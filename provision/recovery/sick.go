@@ -28,15 +28,17 @@ func (rc *recovery) findSick(ctx context.Context) {
 	rc.sick = spare.Sick(ctx, rc.Session, installed)
 	resumes := rc.note != nil && !rc.note.Done
 	lastOnes := len(rc.sick) == len(installed) && len(rc.withoutProgram) == 0
-	if !lastOnes && (!rc.moved || resumes) {
-		return
-	}
-	for _, ih := range installed {
-		if spare.LacksProgram(rc.sick[ih.Name]) && !rc.Cluster.IsAdopted() {
-			rc.withoutProgram = append(rc.withoutProgram, ih.Name)
+	if lastOnes || rc.moved && !resumes {
+		for _, ih := range installed {
+			if spare.LacksProgram(rc.sick[ih.Name]) && !rc.Cluster.IsAdopted() {
+				rc.withoutProgram = append(rc.withoutProgram, ih.Name)
+			}
 		}
+		clear(rc.sick)
 	}
-	rc.sick = nil
+	for _, name := range rc.Admission().MissedRotation { // the others may reject its certificates
+		rc.sick[name] = errors.New("it has CAs that the cluster has replaced")
+	}
 }
 
 // repairSoftware gives programs back to the masters that the run cannot do without. apply would need all masters.

@@ -177,6 +177,7 @@ func Admit(verb string, found Found) Admission {
 			a.Warnings = append(a.Warnings, f.Text)
 		case action == Limited:
 			if a.Limit == nil && !resumes {
+				f.Refusal = found.limit(verb, f)
 				a.Limit = &f
 			}
 		default:
@@ -197,13 +198,23 @@ func (found Found) refusal(verb string, f Finding) error {
 		return found.OnlyAddresses(f.Refusal)
 	}
 	ahead := f.State >= OtherEndpoint && f.State <= OtherPodNetwork && found.Applied != nil && found.Superseded == nil && !found.Has(AddIPv6)
-	if !ahead || !slices.Contains([]string{"replace", "recover", "remove", "start", "maintenance end"}, verb) || !errors.As(f.Refusal, &conflict) {
+	if !ahead || !errors.As(f.Refusal, &conflict) {
 		return f.Refusal
 	}
-	return &failure.ConflictError{
-		What: conflict.What, Why: conflict.Why,
-		Run: applied.PrintCommand + " > current.yaml, and " + verb + " with that file\n     with all masters at work: " + conflict.Run,
+	withCurrent := applied.PrintCommand + " > current.yaml, and " + verb + " with that file"
+	run := conflict.Run + nextLine + "if the hosts need this command first: " + withCurrent
+	if slices.Contains([]string{"replace", "recover", "remove", "start", "maintenance end"}, verb) {
+		run = withCurrent + nextLine + "with all masters at work: " + conflict.Run
 	}
+	return &failure.ConflictError{What: conflict.What, Why: conflict.Why, Run: run}
+}
+
+// limit is the refusal of a verb that is limited. A migration may refuse for a host that only apply can repair.
+func (found Found) limit(verb string, f Finding) error {
+	if verb == "apply" {
+		return found.refusal(verb, f)
+	}
+	return f.Refusal
 }
 
 // NeedsAPI reports whether the verb cares for the states that only the API shows.

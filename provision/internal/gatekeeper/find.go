@@ -45,6 +45,8 @@ type Found struct {
 	StrayHolds []string
 	// StrayMaintenance are the masters that are stopped for a maintenance which the record lacks, as after a return to an older disk.
 	StrayMaintenance []string
+	// MissedRotation are the masters that have CAs which the others have replaced, as after a return to an older disk.
+	MissedRotation []string
 	// Moved are the masters whose files have another address than the inventory, in the state OtherAddresses.
 	Moved []string
 }
@@ -88,6 +90,7 @@ func Find(c *inventory.Cluster, r Reading, without ...inventory.Host) Found {
 		f.release()
 		f.reset()
 		f.rotation()
+		f.missedRotation()
 		f.endpointChange()
 		f.network()
 		f.reboot()
@@ -210,4 +213,16 @@ func (f *finder) rotation() {
 			found.Text = fmt.Sprintf("the CAs are being replaced, and certificates of the old ones are in use on %s; run %s, and when all clients are ready, %s", strings.Join(old, ", "), begin, finish)
 		}
 	}
+}
+
+// missedRotation finds none while a rotation is finishing, because that changes the markers one by one.
+func (f *finder) missedRotation() {
+	if f.Has(CAFinish) {
+		return
+	}
+	f.MissedRotation = f.where(func(h Host) bool {
+		return slices.ContainsFunc(f.masters, func(other master) bool {
+			return other.is.Marker.CASHA256 != h.Marker.CASHA256 && slices.Contains(strings.Fields(other.is.Marker.FormerCAs), h.Marker.CASHA256)
+		})
+	})
 }

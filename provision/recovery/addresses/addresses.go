@@ -44,6 +44,8 @@ type change struct {
 	stranded []quorum.Member  // of masters that have moved but are left out, so they stay at their old addresses
 	sick     map[string]error // the workers and balancers whose daemons could not run when the run began
 	rebuild  *session.Job     // nil while quorum holds
+	// withoutBalancer are the masters that lack the program of HAProxy or keepalived.
+	withoutBalancer []inventory.Host
 	// withoutVote are the masters whose members were down when the run began.
 	withoutVote map[string]host.Host
 }
@@ -89,6 +91,9 @@ func (c *change) stages() []phase.Stage {
 		return []phase.Stage{phase.One(node.EnsureSecrets(c.Kit))}
 	}
 	stages := append([]phase.Stage{phase.Chain(c.preflight(), c.announce(), node.EnsureSecrets(c.Kit), c.record())}, node.OpenFirewalls(c.Kit)...)
+	if len(c.withoutBalancer) > 0 {
+		stages = append(stages, phase.InParallel(c.Remaining(c.withoutBalancer), c.repairBalancer))
+	}
 	if c.rebuild != nil {
 		return append(stages, c.beforeRebuild()...)
 	}

@@ -66,8 +66,32 @@ func (c *change) stop(ih inventory.Host) phase.Phase {
 	p := hold.Now(c.Session, h.running())
 	if c.rebuild == nil && !h.stale {
 		p.Done = func(context.Context) (bool, error) { return true, nil }
+	} else if held := p.Done; h.stale && hold.HasKeepalived(c.Cluster, ih) { // it may have moved again since its keepalived was started
+		p.Done = func(ctx context.Context) (bool, error) {
+			if is, err := held(ctx); !is {
+				return false, err
+			}
+			return hold.Held(ctx, c.On(ih.Name), hold.Keepalived)
+		}
 	}
 	return p
+}
+
+// repairBalancer gives a master the programs of its balancer back. The run cannot go on without a master, and apply
+// cannot run before it has ended.
+func (c *change) repairBalancer(ih inventory.Host) phase.Phase {
+	return phase.Phase{
+		Name: "repair-balancer", Host: ih.Name,
+		Do: func(ctx context.Context) error {
+			k, err := node.Open(ctx, c.Session)
+			if err != nil {
+				return err
+			}
+			k.Facts, k.StartingPoint = c.Facts, c.StartingPoint
+			return node.InstallSoftware(k, ih).Do(ctx)
+		},
+		Explain: phase.Explains(phase.Change{Kind: phase.ChangeRun, Name: "the missing programs", Text: "installed as by apply"}),
+	}
 }
 
 func (c *change) start(ih inventory.Host) phase.Phase {

@@ -78,6 +78,9 @@ func (c *change) survey(ctx context.Context) error {
 	}
 	c.whole = c.Only(func(inventory.Host) bool { return true })
 	rejoin.GoOnWithoutBare(c.Kit, c.Cluster.Spec.Hosts)
+	for _, name := range c.Admission().MissedRotation { // its certificates may need a CA that is gone
+		c.GoOnWithout(name, "it has CAs that the cluster has replaced")
+	}
 	if c.idle() {
 		return c.refuseDuringRestore()
 	}
@@ -85,6 +88,9 @@ func (c *change) survey(ctx context.Context) error {
 		return err
 	}
 	c.sick = spare.Sick(ctx, c.Session, slices.DeleteFunc(slices.Clone(c.Cluster.Spec.Hosts), isMaster))
+	balancing := c.where(func(h movedHost) bool { return isMaster(h.Host) && c.Cluster.RunsHAProxy(h.Host) })
+	faults := spare.SickBalancers(ctx, c.Session, balancing)
+	c.withoutBalancer = slices.DeleteFunc(balancing, func(ih inventory.Host) bool { return !spare.LacksProgram(faults[ih.Name]) })
 	if err := c.chooseWay(ctx); err != nil {
 		return err
 	}
