@@ -212,6 +212,7 @@ func requireNoOrphans(c *inventory.Cluster, facts map[string]HostFacts, b Starti
 	return &failure.ConflictError{
 		What: fmt.Sprintf("%s belong to a cluster %s already, but no master of the inventory does", strings.Join(orphans, ", "), c.Metadata.Name),
 		Why:  "making a new cluster would take their balancers and workers away from the running one",
-		Run:  "put the cluster's masters into the inventory, as in its old inventory, or use other hosts. If that cluster is gone for good, reinstall these hosts",
+		Run: "put the cluster's masters into the inventory, as in its old inventory, or use other hosts. " +
+			"If that cluster is gone for good, reinstall these hosts, or clean them with ha-install reset INVENTORY",
 	}
 }

@@ -28,7 +28,8 @@ func (r *clusterReset) stages() []phase.Stage {
 		r.InParallel(r.owned(c.Workers()), node.Reset),
 		phase.InParallel(r.owned(c.ControlPlanes()), r.resetMaster),
 		r.InParallel(r.owned(possibleBalancers(c)), balancer.Reset),
-		r.InParallel(r.owned(c.Spec.Hosts), node.Unmark),
+		r.InParallel(r.owned(append(inventory.DedicatedBalancers(c.Spec.Hosts), c.Workers()...)), node.Unmark),
+		r.InParallel(r.owned(c.ControlPlanes()), node.Unmark), // last: their markers say that a reset is unfinished
 	)
 }
 

@@ -60,6 +60,8 @@ func (d hostDiagnosis) withoutLostHosts() (unlist []string, command advice.Comma
 		return balancers, remedy.PlanRecover
 	case restores: // nothing can remove a Node until it has finished
 		return slices.Concat(workers, balancers), remedy.Status
+	case len(masters) > 0 && !d.hasRoomFor(len(masters)):
+		return balancers, advice.New("ha-install remove --dead INVENTORY %s", slices.Concat(masters, workers)...)
 	case len(masters)+len(emptied) > 0:
 		return balancers, replaceAllLost(masters, emptied, workers)
 	case len(workers) > 0:
@@ -68,6 +70,17 @@ func (d hostDiagnosis) withoutLostHosts() (unlist []string, command advice.Comma
 		return balancers, remedy.Status
 	}
 	return balancers, remedy.Apply
+}
+
+// hasRoomFor reports whether an inventory may list that many new masters beside the present ones.
+func (d hostDiagnosis) hasRoomFor(masters int) bool {
+	const most = 7
+	for _, h := range d.st.Hosts {
+		if m, _ := d.st.Member(h.Name); h.Role == inventory.RoleControlPlane && (h.SSH != facts.OK || !h.IsBare() || m.ID != 0) {
+			masters++
+		}
+	}
+	return masters <= most
 }
 
 // replaceAllLost also names the masters that have lost their data: replace takes them only at once.
