@@ -86,12 +86,12 @@ func (w *World) inspectDeletion(node string) {
 }
 
 // inspectVIP requires that the VIP stays up and that all running keepalived instances are
-// peers. Otherwise two could hold the VIP.
+// peers. Otherwise two could hold the VIP. No command is to blame for the settings of an older disk.
 func (w *World) inspectVIP(act string) {
 	all := slices.DeleteFunc(w.sorted(), func(h *Host) bool { return !h.keepalived() })
 	for _, h := range all {
 		for _, other := range all {
-			if h != other && !h.Units["keepalived.service"].announcesTo(other) {
+			if h != other && !h.Units["keepalived.service"].announcesTo(other) && !h.runsOlderPeers() && !other.runsOlderPeers() {
 				w.accuse("%s: %s and %s both run keepalived, and %s does not announce itself to %s", act, h.name, other.name, h.name, other.name)
 			}
 		}

@@ -3,6 +3,7 @@ package sim
 import (
 	"fmt"
 	"slices"
+	"strings"
 	"time"
 )
 
@@ -27,7 +28,11 @@ func (w *World) Revert(name string, to *Disks) {
 	defer w.mu.Unlock()
 	h := w.hosts[name]
 	boots, lost, damaged := h.boots, h.Lost, h.damaged
+	peers := h.Files[keepalivedConfig].sum()
 	h.take(to.state.hosts[name])
+	if older := h.Files[keepalivedConfig].sum(); older != peers {
+		w.olderPeers = append(w.olderPeers, name+" "+older)
+	}
 	h.boots, h.Lost, h.damaged = boots, lost, damaged
 	h.gone, h.secrets = true, nil
 	if h.stopped == nil {
@@ -63,4 +68,14 @@ func (e etcdState) replaced(token string) bool {
 		former = append(former, c.etcd.token)
 	}
 	return slices.Contains(former, token)
+}
+
+const keepalivedConfig = "/etc/keepalived/keepalived.conf"
+
+// runsOlderPeers reports whether the host's keepalived runs with the settings that Revert has brought back.
+func (h *Host) runsOlderPeers() bool {
+	return slices.ContainsFunc(h.w.olderPeers, func(entry string) bool {
+		sum, own := strings.CutPrefix(entry, h.name+" ")
+		return own && strings.Contains(h.Units["keepalived.service"].Runs, sum)
+	})
 }

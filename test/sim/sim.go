@@ -107,6 +107,8 @@ type World struct {
 	written   int                  // the calls of Write that were acknowledged
 	snapshots map[string]*contents // by their labels; see KeepSnapshots
 	logTo     string               // see KeepLog
+
+	olderPeers []string // "HOST SUM" of each keepalived.conf that Revert has brought back
 }
 
 // Script stands in for a shell script that the product sends, under its exact

@@ -122,6 +122,9 @@ func (o *Operator) follow(line string) string {
 	if _, instead, has := strings.Cut(run, "permanently lost: "); has && rebuilds && len(o.off()) > 0 { // a host that is off stays off
 		return NextAfter("\nrun: " + instead)
 	}
+	if strings.Contains(run, "; --way survivor rebuilds") && !strings.Contains(line, "--way") {
+		return line + " --way survivor"
+	}
 	if flag := moreFlags.FindStringSubmatch(run); flag != nil && rebuilds {
 		return line + " " + flag[1]
 	}
@@ -136,7 +139,7 @@ func (o *Operator) follow(line string) string {
 		o.Edit(func(c *inventory.Cluster) { c.Spec.Kubernetes.Version = v[1] })
 		return line
 	}
-	if strings.HasPrefix(run, "ha-install inventory") {
+	if strings.HasPrefix(run, "ha-install inventory") || strings.Contains(run, "first: ha-install inventory") && o.metBefore() {
 		o.usePrinted()
 		return ""
 	}
