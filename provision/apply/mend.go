@@ -11,6 +11,7 @@ import (
 	"github.com/ha-install/ha-install/provision/gate"
 	"github.com/ha-install/ha-install/provision/host"
 	"github.com/ha-install/ha-install/provision/internal/gatekeeper"
+	"github.com/ha-install/ha-install/provision/internal/spare"
 	"github.com/ha-install/ha-install/provision/internal/staticpod"
 	"github.com/ha-install/ha-install/provision/kube"
 	"github.com/ha-install/ha-install/provision/layout"
@@ -59,6 +60,11 @@ func findRepairs(ctx context.Context, k *node.Kit, nodes map[string]*corev1.Node
 	for _, ih := range sick {
 		r.steps = append(r.steps, mend(k, ih))
 	}
+	if k.Admission().Limit != nil && !k.Cluster.IsAdopted() { // the interrupted operation would stop at such a host
+		for _, ih := range withoutPrograms(ctx, k, sick) {
+			r.steps = append(r.steps, phase.One(renamed(node.InstallSoftware(k, ih))))
+		}
+	}
 	if k.Admission().Has(gatekeeper.Upgrade) { // the inventory's images may not be those of a master's manifests
 		return r
 	}
@@ -86,6 +92,15 @@ func findSick(ctx context.Context, k *node.Kit, nodes []inventory.Host) []invent
 		}
 		return lacksFile(ctx, k, ih)
 	})
+}
+
+// withoutPrograms returns the other hosts that lack a program. Their daemons still run, or are those of a balancer.
+func withoutPrograms(ctx context.Context, k *node.Kit, except []inventory.Host) []inventory.Host {
+	balances := func(ih inventory.Host) bool { return k.Facts[ih.Name].Balances && k.Cluster.Balances(ih) }
+	hosts := slices.DeleteFunc(k.Remaining(k.Cluster.Spec.Hosts), func(ih inventory.Host) bool {
+		return slices.Contains(inventory.HostNames(except), ih.Name) || !k.Facts[ih.Name].Node && !balances(ih)
+	})
+	return withoutFormerMembers(ctx, k, spare.WithoutPrograms(ctx, k.Session, hosts, balances))
 }
 
 // withoutFormerMembers drops the masters that etcd no longer lists. They must be cleaned, not started.

@@ -66,7 +66,11 @@ func describeQuorumAfter(names string, after quorum.Numbers) string {
 func (r *replacement) reconfigureRemaining() []phase.Stage {
 	before := *r.target.Cluster
 	before.Spec.Hosts = slices.Concat(before.Spec.Hosts, r.Lost)
-	return slices.Concat([]phase.Stage{phase.One(node.EnsureSecrets(r.remaining))}, rejoin.UpdateBalancers(r.remaining), []phase.Stage{
+	var balancers []phase.Stage
+	if !onlyWorkers(r.Lost)() { // a sick balancer must not keep a dead worker in the cluster, which apply would wait for
+		balancers = rejoin.UpdateBalancers(r.remaining)
+	}
+	return slices.Concat([]phase.Stage{phase.One(node.EnsureSecrets(r.remaining))}, balancers, []phase.Stage{
 		phase.One(spare.DespiteWebhooks(r.remaining.Session, pruneCertSANs(r.remaining, &before))),
 		phase.One(spare.DespiteWebhooks(r.remaining.Session, r.recordEnd())),
 		phase.One(r.verify()),

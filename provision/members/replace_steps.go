@@ -114,19 +114,21 @@ func (r *replacement) notePhase(name string, done func(context.Context) (bool, e
 // fence cleans a master that returned without its etcd data, before its member is removed.
 // Otherwise etcd could start there as an empty member under the old ID.
 func (r *replacement) fence(l *lostHost) phase.Phase {
-	resetNode, resetBalancer := node.Reset(r.target, l.Host), balancer.Reset(r.target, l.Host)
+	resets := []phase.Phase{node.Reset(r.target, l.Host)}
+	if c := r.target.Cluster; c.Balances(l.Host) { // it gives up the VIP first
+		resets = append([]phase.Phase{balancer.Reset(r.target, l.Host)}, resets...)
+	} else if c.RunsHAProxy(l.Host) { // its kubelet needs that to the end
+		resets = append(resets, balancer.Reset(r.target, l.Host))
+	}
 	return phase.Phase{
 		Name: "fence", Host: l.Name,
 		Done:  func(context.Context) (bool, error) { return l.fenced, nil },
 		Needs: []phase.Check{r.removalAllowed(l)},
 		Do: func(ctx context.Context) error {
-			if r.target.Cluster.RunsHAProxy(l.Host) {
-				if err := resetBalancer.Do(ctx); err != nil {
+			for _, reset := range resets {
+				if err := reset.Do(ctx); err != nil {
 					return err
 				}
-			}
-			if err := resetNode.Do(ctx); err != nil {
-				return err
 			}
 			return node.Unmark(r.target, l.Host).Do(ctx) // the marker goes last, so an interrupted run repeats everything
 		},

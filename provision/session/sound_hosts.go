@@ -1,6 +1,7 @@
 package session
 
 import (
+	"errors"
 	"fmt"
 	"maps"
 	"slices"
@@ -8,6 +9,7 @@ import (
 	"sync"
 
 	"github.com/ha-install/ha-install/inventory"
+	"github.com/ha-install/ha-install/provision/host"
 )
 
 // repair is shared by the session of a workflow with CanSpare and by its subsets, so that a host which
@@ -97,4 +99,15 @@ func (s *Session) CanSpare(canSpare func(inventory.Host) bool) {
 	s.repair.mu.Lock()
 	defer s.repair.mu.Unlock()
 	s.repair.canSpare = canSpare
+}
+
+// withRemedy names the repair for a step that has failed because a host lacks a program. status may pass meanwhile,
+// and would only name the interrupted run again.
+func (w Workflow) withRemedy(s *Session, err error) error {
+	const notFound = 127
+	failed, is := errors.AsType[*host.RunError](err)
+	if !is || failed.Code != notFound || w.Verb == "apply" || s.Cluster.IsAdopted() {
+		return err
+	}
+	return fmt.Errorf("%w\nrun: ha-install apply INVENTORY, which installs missing programs; then the same command again", err)
 }

@@ -108,7 +108,7 @@ func (w Workflow) Run(ctx context.Context, s *Session, approved *Plan, run *phas
 			err = job.Then(ctx, run)
 		}
 		if err != nil {
-			return s.finish(ctx, run, err)
+			return s.finish(ctx, run, w.withRemedy(s, err))
 		}
 		if err := errors.Join(w.remember(ctx, s, given, job.Without), w.forgetAbsences(ctx, s, job.Without)); ctx.Err() != nil {
 			return cmp.Or(err, ctx.Err())

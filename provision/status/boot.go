@@ -44,10 +44,12 @@ func RequireBootable(ctx context.Context, s *session.Session, hosts []inventory.
 		return o, err
 	})
 	var reasons []string
+	byApply := true
 	for _, name := range slices.Sorted(maps.Keys(found)) {
 		for _, f := range found[name].faults {
 			if f.Fatal {
 				reasons = append(reasons, name+": "+f.String())
+				byApply = false
 			} else {
 				phase.Tell(ctx, "warning: "+name+": "+f.String())
 			}
@@ -55,6 +57,7 @@ func RequireBootable(ctx context.Context, s *session.Session, hosts []inventory.
 		for _, g := range judge.Certain(found[name].gaps, s.Admission().Found) {
 			if g.Vital {
 				reasons = append(reasons, name+": "+g.String())
+				byApply = byApply && g.ByApply()
 			}
 		}
 	}
@@ -64,5 +67,9 @@ func RequireBootable(ctx context.Context, s *session.Session, hosts []inventory.
 	if len(reasons) == 0 {
 		return ctx.Err()
 	}
-	return &failure.ConflictError{What: "hosts would not work after a reboot", Why: strings.Join(reasons, "\n     "), Run: "these commands, then the same command again"}
+	run := "these commands"
+	if byApply {
+		run = "ha-install apply INVENTORY"
+	}
+	return &failure.ConflictError{What: "hosts would not work after a reboot", Why: strings.Join(reasons, "\n     "), Run: run + ", then the same command again"}
 }

@@ -106,7 +106,7 @@ type missingProgram struct{ defect }
 
 func (m missingProgram) Unwrap() error { return m.defect }
 
-// LacksProgram reports whether a reason from Sick is a missing program.
+// LacksProgram reports whether a reason from Sick is a missing program, or a missing unit.
 func LacksProgram(why error) bool { return errors.As(why, new(missingProgram)) }
 
 // RequirePrograms refuses a change that restarts the hosts' daemons while one of those has no program. What
@@ -124,10 +124,24 @@ func RequirePrograms(ctx context.Context, s *session.Session, hosts []inventory.
 	if len(reasons) == 0 {
 		return nil
 	}
-	return &failure.ConflictError{
-		What: "hosts would not work after a restart", Why: strings.Join(reasons, "\n     "),
-		Run: "ha-install status INVENTORY, which names the repair; then the same command again",
+	run := "ha-install apply INVENTORY, which installs what is missing"
+	if s.Cluster.IsAdopted() {
+		run = "ha-install status INVENTORY, which names the repair"
 	}
+	return &failure.ConflictError{What: "hosts would not work after a restart", Why: strings.Join(reasons, "\n     "), Run: run + "; then the same command again"}
+}
+
+// WithoutPrograms returns the hosts that lack the program of a daemon, even if that still runs. balances says which of them
+// have been set up as balancers, because the inventory may be ahead of them.
+func WithoutPrograms(ctx context.Context, s *session.Session, hosts []inventory.Host, balances func(inventory.Host) bool) []inventory.Host {
+	lacking := askAll(ctx, s, hosts, func(ctx context.Context, ih inventory.Host, h host.Host) error {
+		programs := slices.DeleteFunc(programsOf(s.Cluster, ih), func(name string) bool { return name == "haproxy" })
+		if balances(ih) {
+			programs = append(programs, "haproxy", "keepalived")
+		}
+		return lacksProgram(ctx, h, programs)
+	})
+	return slices.DeleteFunc(slices.Clone(hosts), func(ih inventory.Host) bool { return !LacksProgram(lacking[ih.Name]) })
 }
 
 func lacksProgram(ctx context.Context, h host.Reader, programs []string) error {
@@ -151,6 +165,9 @@ func cannotRun(ctx context.Context, h host.Reader, daemons []diagnose.Component,
 	findings, err := diagnose.Read(ctx, h, daemons...)
 	for _, f := range findings {
 		onlyStopped := f.Component == diagnose.Kubelet && f.Installed && !f.Crashing
+		if !f.Running && !f.Installed {
+			return missingProgram{defect(describe(f))}
+		}
 		if !f.Running && !onlyStopped {
 			return defect(describe(f))
 		}
