@@ -49,6 +49,22 @@ func (s *Secrets) noteOwnKeys(master string, own *Secrets) {
 	}
 }
 
+// missedNewKey reports whether a master lacks a part of a rotation that another has had. The rotation's first command
+// catches it up.
+func missedNewKey(own *Secrets, held map[string]*Secrets) bool {
+	for _, other := range held {
+		if other == nil || other == own || other.CA.Fingerprint() != own.CA.Fingerprint() {
+			continue
+		}
+		one, err := keyring.ParseSecrets(own.Encryption)
+		two, otherErr := keyring.ParseSecrets(other.Encryption)
+		if err == nil && otherErr == nil && keyring.Behind(one, two) || keyring.Behind(tokenKeys(own, other)) {
+			return true
+		}
+	}
+	return false
+}
+
 // rotatingFiles hold the keys that can be replaced while the CAs stay.
 var rotatingFiles = []string{templates.EncryptionConfigPath, keyring.SigningPath, keyring.PublicPath}
 

@@ -127,6 +127,7 @@ func tellTrustedIssuers(ctx context.Context, ca *pki.CASet) {
 func findSecrets(ctx context.Context, k *Kit) (*Secrets, error) {
 	var found *Secrets
 	var at string
+	var behind []string
 	held, err := secretsByMaster(ctx, k)
 	if err != nil {
 		return nil, err
@@ -136,6 +137,10 @@ func findSecrets(ctx context.Context, k *Kit) (*Secrets, error) {
 		if s == nil || k.neverUsed(ih, held) || slices.Contains(k.Admission().MissedRotation, ih.Name) {
 			continue
 		}
+		if missedNewKey(s, held) {
+			behind = append(behind, ih.Name)
+			continue
+		}
 		if found == nil {
 			found, at = s, ih.Name
 		} else if err := RequireSameSecrets(at, ih.Name, found, s); err != nil {
@@ -143,6 +148,9 @@ func findSecrets(ctx context.Context, k *Kit) (*Secrets, error) {
 		}
 		found.noteOwnKeys(ih.Name, s)
 		found.retired = append(found.retired, s.retired...)
+	}
+	if found != nil {
+		found.ownKeys = append(found.ownKeys, behind...)
 	}
 	if k.BackupSecrets != nil { // generate nothing: only the backup's own keys can decrypt its data
 		if found != nil {

@@ -9,6 +9,13 @@ import (
 
 // steps returns the rings that all masters must have, one after the other.
 func (k keyKind) steps(masters []keyHolder, finish bool) ([]keyring.Ring, error) {
+	if ring, late := catchUp(masters); late != "" && finish {
+		return nil, &failure.ConflictError{
+			What: late + " has missed a rotation of the " + k.name, Why: "it has gone back to an earlier copy of its disk", Run: k.beginCommand + ", then " + k.finishCommand,
+		}
+	} else if late != "" {
+		return []keyring.Ring{ring}, nil
+	}
 	waiting := slices.IndexFunc(masters, func(m keyHolder) bool { return m.ring.HasNext() })
 	if err := k.requireInStep(masters, waiting >= 0); err != nil {
 		return nil, err
@@ -39,6 +46,22 @@ func (k keyKind) steps(masters []keyHolder, finish bool) ([]keyring.Ring, error)
 	var err error
 	ring.Next, err = k.New(ring.Current)
 	return []keyring.Ring{ring, ring.Promoted()}, err
+}
+
+// catchUp names a master that has missed a rotation, or "". The ring for all masters then has the newer key, and
+// accepts that master's too, because it may have used them since.
+func catchUp(masters []keyHolder) (ring keyring.Ring, late string) {
+	for _, a := range masters {
+		for _, b := range masters {
+			if keyring.Behind(a.ring, b.ring) && (late == "" || keyring.Behind(ring, b.ring)) {
+				ring, late = b.ring, a.name
+			}
+		}
+	}
+	for _, m := range masters {
+		ring = ring.WithFormer(m.ring.Keys()...)
+	}
+	return ring, late
 }
 
 // requireInStep refuses masters that no rotation would leave as they are.

@@ -47,7 +47,7 @@ type Found struct {
 	StrayMaintenance []string
 	// MissedRotation are the masters that have CAs which the others have replaced, as after a return to an older disk.
 	MissedRotation []string
-	// Moved are the masters whose files have another address than the inventory, in the state OtherAddresses.
+	// Moved are the masters whose files have another address than the inventory.
 	Moved []string
 }
 

@@ -117,19 +117,19 @@ func (f *finder) rebuiltWithout(ih inventory.Host, since time.Time) bool {
 }
 
 func (f *finder) addresses() {
-	if len(f.where(func(h Host) bool { return h.files[AddressChangeFile] != nil })) > 0 {
-		f.add(AddressChange, advice.New(AddressesCommand), failure.ConflictError{
-			What: "a change of the hosts' addresses was interrupted", Why: "hosts may be stopped, or know each other at different addresses",
-			Run: AddressesCommand + ", with the new addresses",
-		})
-		return
-	}
 	var moved []string
 	for _, m := range f.masters {
 		if is, err := netip.ParseAddr(m.is.flag(layout.APIServerManifest, "advertise-address")); err == nil && is != m.IP() && !is.IsUnspecified() {
 			f.Moved = append(f.Moved, m.Name)
 			moved = append(moved, fmt.Sprintf("%s is set up for %s, and the inventory says %s", m.Name, is, m.IP()))
 		}
+	}
+	if len(f.where(func(h Host) bool { return h.files[AddressChangeFile] != nil })) > 0 {
+		f.add(AddressChange, advice.New(AddressesCommand), failure.ConflictError{
+			What: "a change of the hosts' addresses was interrupted", Why: "hosts may be stopped, or know each other at different addresses",
+			Run: AddressesCommand + ", with the new addresses",
+		})
+		return
 	}
 	if len(moved) > 0 {
 		f.differs(OtherAddresses, &mismatch{"masters have other addresses than the cluster knows", moved, advice.Run(advice.New(AddressesCommand))})

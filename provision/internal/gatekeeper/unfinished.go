@@ -13,6 +13,7 @@ import (
 	"github.com/ha-install/ha-install/provision/internal/keyring"
 	"github.com/ha-install/ha-install/provision/internal/netplugin"
 	"github.com/ha-install/ha-install/provision/layout"
+	"github.com/ha-install/ha-install/provision/pki"
 	"github.com/ha-install/ha-install/provision/state"
 	"github.com/ha-install/ha-install/templates"
 )
@@ -200,13 +201,19 @@ func (f *finder) keys() {
 	const (
 		beginSecrets  = "ha-install certs rotate-encryption-key INVENTORY"
 		finishSecrets = "ha-install certs rotate-encryption-key --finish INVENTORY"
+		beginTokens   = "ha-install certs rotate-service-account-key INVENTORY"
 		finishTokens  = "ha-install certs rotate-service-account-key --finish INVENTORY"
 	)
 	var unsettled, waiting bool
+	var rings []keyring.Ring
 	for _, m := range f.masters {
 		if ring, err := keyring.ParseSecrets(m.is.files[templates.EncryptionConfigPath]); err == nil { // else the keys are not ours
 			unsettled, waiting = unsettled || !ring.Settled(), waiting || ring.HasNext()
+			rings = append(rings, ring)
 		}
+	}
+	for _, ring := range rings {
+		waiting = waiting || slices.ContainsFunc(rings, func(other keyring.Ring) bool { return keyring.Behind(ring, other) })
 	}
 	switch {
 	case waiting:
@@ -217,5 +224,21 @@ func (f *finder) keys() {
 	if len(f.where(func(h Host) bool { return keyring.TokensUnsettled(h.files[keyring.PublicPath]) })) > 0 {
 		found := f.add(TokenKey, advice.New(finishTokens), failure.ConflictError{What: "the key for service accounts is being replaced"})
 		found.Text = found.What + "; when all clients have new tokens, run " + finishTokens
+	} else if f.missedTokenKey() {
+		f.add(TokenKey, advice.New(beginTokens), failure.ConflictError{
+			What: "the masters have a new key for service accounts that not all of them use", Run: beginTokens + ", then " + finishTokens,
+		})
 	}
+}
+
+// missedTokenKey reports whether only some masters have had the service accounts' key replaced.
+func (f *finder) missedTokenKey() bool {
+	return len(f.values(func(h Host) string {
+		public := h.files[keyring.PublicPath]
+		if len(public) == 0 {
+			return ""
+		}
+		_, replaced := pki.FirstSAKeyNote(public)
+		return fmt.Sprint(replaced)
+	})) > 1
 }

@@ -80,6 +80,13 @@ func Compatible(a, b Ring) bool {
 // StepApart reports whether two masters differ only because a rotation has reached one of them first.
 func StepApart(a, b Ring) bool { return (a.rotated || b.rotated) && !a.Equal(b) && Compatible(a, b) }
 
+// Behind reports whether a has missed a part of a rotation that b has had, as after a return to an older disk.
+// One of the two then rejects what the other writes or signs.
+func Behind(a, b Ring) bool {
+	earlier := slices.ContainsFunc(b.Former, a.Current.Is) || a.Next.Is(b.Current) || b.rotated && !a.rotated
+	return earlier && !Compatible(a, b)
+}
+
 // FileReader reads a master's files.
 type FileReader interface {
 	ReadFile(ctx context.Context, path string) ([]byte, error)
