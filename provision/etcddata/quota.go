@@ -35,7 +35,11 @@ func (r *Rebuild) ReclaimSpace() phase.Phase {
 			if err := r.requireAllMasters(); err != nil {
 				return err
 			}
-			if err := CompactAll(ctx, r.Session); err != nil {
+			present := r.Session
+			if r.PartialResume != nil { // its client also asks the members that the run does without
+				present = r.Only(func(inventory.Host) bool { return true })
+			}
+			if err := CompactAll(ctx, present); err != nil {
 				return err
 			}
 			if err := awaitStableSize(ctx, r.Session); err != nil {
@@ -64,7 +68,8 @@ func (r *Rebuild) ReclaimSpace() phase.Phase {
 func (r *Rebuild) requireAllMasters() error {
 	for _, ih := range r.Cluster.ControlPlanes() {
 		if why := r.LeftOut()[ih.Name]; why != nil {
-			return fmt.Errorf("the database of %s is full too, so space cannot be freed without it: %w", ih.Name, why)
+			return fmt.Errorf("the database of %s is full too, so space cannot be freed without it: %w\n"+
+				"run: ha-install recover INVENTORY, which goes on without %[1]s", ih.Name, why)
 		}
 	}
 	return nil

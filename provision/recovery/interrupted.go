@@ -39,7 +39,7 @@ func (rc *recovery) assessInterrupted(f *recoverFacts) {
 		case m.Bare() && !rc.note.NewHosts:
 			emptied = append(emptied, ih.Name)
 			gone = append(gone, ih.Name)
-		case m.Bare(), served && slices.Contains(forgot, ih.Name), f.quorum && rc.sick[ih.Name] != nil && m.CheckRestored(rc.note.Token) == nil:
+		case m.Bare(), served && slices.Contains(forgot, ih.Name), (f.quorum || f.full) && rc.sick[ih.Name] != nil && m.CheckRestored(rc.note.Token) == nil:
 			gone = append(gone, ih.Name)
 		default:
 			serves = serves && m.CheckRestored(rc.note.Token) == nil

@@ -90,7 +90,11 @@ func (rc *recovery) checkApproved() error {
 		}
 	}
 	if rc.Agreed != nil && *rc.Agreed != rc.way {
-		return &session.StalePlanError{Differ: []string{fmt.Sprintf("the way was %q, now it is %q: %s", *rc.Agreed, rc.way, rc.why)}}
+		stale := &session.StalePlanError{Differ: []string{fmt.Sprintf("the way was %q, now it is %q: %s", *rc.Agreed, rc.way, rc.why)}}
+		if rc.way == WayBackup && len(rc.offline) > 0 { // no plan reads a silent member's data, so a new one would be the same
+			return fmt.Errorf("%w\n     to take the backup: the same command with --way backup", stale)
+		}
+		return stale
 	}
 	return nil
 }

@@ -77,6 +77,9 @@ func (rc *recovery) begin(ctx context.Context) error {
 	if rc.moved && found.Note == nil {
 		return found.Limit.Refusal
 	}
+	if rc.moved && len(found.Moved) < len(rc.Cluster.ControlPlanes()) {
+		rc.atOldAddress = found.Moved
+	}
 	return rc.assess(ctx)
 }
 

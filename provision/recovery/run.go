@@ -54,6 +54,8 @@ type recovery struct {
 	backups             backups
 	// moved means that the masters' files have other addresses than their members, so the old data cannot run again.
 	moved bool
+	// atOldAddress are the masters whose files have gone back to an address from before that move.
+	atOldAddress []string
 	// voters is the size of a moved cluster that may lose no acknowledged write, or 0.
 	voters int
 

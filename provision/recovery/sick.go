@@ -14,6 +14,7 @@ import (
 	"github.com/ha-install/ha-install/provision/internal/spare"
 	"github.com/ha-install/ha-install/provision/node"
 	"github.com/ha-install/ha-install/provision/phase"
+	"github.com/ha-install/ha-install/templates"
 	"github.com/ha-install/ha-install/templates/timing"
 )
 
@@ -38,6 +39,14 @@ func (rc *recovery) findSick(ctx context.Context) {
 	}
 	for _, name := range rc.Admission().MissedRotation { // the others may reject its certificates
 		rc.sick[name] = errors.New("it has CAs that the cluster has replaced")
+	}
+	for _, ih := range installed {
+		if rc.moved && !rc.seen[ih.Name].Marker.Established { // the move has not given it its new address
+			rc.sick[ih.Name] = errors.New("it has not finished joining")
+		}
+	}
+	for _, name := range rc.atOldAddress {
+		rc.sick[name] = errors.New("its files have a former address")
 	}
 }
 
@@ -68,7 +77,13 @@ func (rc *recovery) installSoftware(ctx context.Context, ih inventory.Host) erro
 	if err := k.FindStartingPoint(ctx); err != nil { // the inventory may have another version
 		return errors.New(err.Error())
 	}
-	return node.InstallSoftware(k, ih).Do(ctx)
+	if err := node.InstallSoftware(k, ih).Do(ctx); err != nil {
+		return err
+	}
+	if spare.LacksProgram(spare.Sick(ctx, rc.Session, []inventory.Host{ih})[ih.Name]) { // the units are among its files
+		return node.Reconfigure(k, ih, templates.AuthenticationPath).Do(ctx)
+	}
+	return nil
 }
 
 // reportSick returns the error of a rebuild that has finished without sick masters.

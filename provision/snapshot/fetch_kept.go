@@ -124,6 +124,10 @@ func (o Options) deliver(ctx context.Context, s *session.Session, masters onmast
 	store := onmasters.KeptStore(s.Cluster)
 	if !o.LeaveOnMasters {
 		for _, copies := range dueBackups(masters) {
+			if o.nameIsTaken(copies[0]) { // no later run could do better
+				phase.Tell(ctx, fmt.Sprintf("warning: another backup is named %s already; %s, with another --directory", copies[0].Name(), whereItStays(copies)))
+				continue
+			}
 			err := o.fetch(ctx, s, copies)
 			if errors.As(err, new(*backup.DamagedError)) { // no later run could do better
 				o.tidy(ctx, masters, store, phase.Teller(ctx))
@@ -138,6 +142,12 @@ func (o Options) deliver(ctx context.Context, s *session.Session, masters onmast
 		o.tidy(ctx, masters, store, phase.Teller(ctx))
 	}
 	return ctx.Err()
+}
+
+// nameIsTaken reports whether this machine has another backup of the same second, such as one computed from the log.
+func (o Options) nameIsTaken(b onmasters.Backup) bool {
+	e, there := backup.In(o.Directory, b.Manifest.Cluster).Named(b.Name())
+	return there && e.Err == nil && e.Manifest.Digest != b.Manifest.Digest
 }
 
 // fetch moves a kept backup to this machine. Its mark stays, so that a rerun takes no second one.

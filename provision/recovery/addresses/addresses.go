@@ -44,10 +44,12 @@ type change struct {
 	stranded []quorum.Member  // of masters that have moved but are left out, so they stay at their old addresses
 	sick     map[string]error // the workers and balancers whose daemons could not run when the run began
 	rebuild  *session.Job     // nil while quorum holds
-	// withoutBalancer are the masters that lack the program of HAProxy or keepalived.
+	// withoutBalancer lack the program of HAProxy or keepalived, and are not among the sick.
 	withoutBalancer []inventory.Host
 	// withoutVote are the masters whose members were down when the run began.
-	withoutVote map[string]host.Host
+	withoutVote []string
+	// masters are those that answered when the run began.
+	masters map[string]host.Host
 }
 
 // Workflow resumes an interrupted run. A later run catches up the hosts that did not answer. It
@@ -78,7 +80,7 @@ func (c *change) stagesApart() []phase.Stage {
 func (c *change) canSpare(ih inventory.Host) bool {
 	h := c.hosts[ih.Name]
 	if isMaster(ih) {
-		return c.rebuild == nil && c.withoutVote[ih.Name] != nil
+		return c.rebuild == nil && slices.Contains(c.withoutVote, ih.Name)
 	}
 	return c.sick[ih.Name] != nil || !h.serves() || c.rebuild != nil
 }

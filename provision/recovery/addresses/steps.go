@@ -51,7 +51,7 @@ func (c *change) forget() phase.Phase {
 		Name: "tidy", Explain: phase.Explains(phase.Change{Kind: phase.ChangeClean, Name: gatekeeper.AddressChangeFile}),
 		Do: func(ctx context.Context) error {
 			for _, name := range c.SickHosts() { // a master that does not start has its new files all the same
-				if h := c.withoutVote[name]; h != nil {
+				if h := c.masters[name]; h != nil {
 					_ = system.RunAll(ctx, h, []string{"rm", "-f", gatekeeper.AddressChangeFile}) // otherwise status names this verb again
 				}
 			}
@@ -77,8 +77,8 @@ func (c *change) stop(ih inventory.Host) phase.Phase {
 	return p
 }
 
-// repairBalancer gives a master the programs of its balancer back. The run cannot go on without a master, and apply
-// cannot run before it has ended.
+// repairBalancer gives a host the programs of its balancer back. The run cannot go on without a master or a balancer
+// that still serves, and apply cannot run before it has ended.
 func (c *change) repairBalancer(ih inventory.Host) phase.Phase {
 	return phase.Phase{
 		Name: "repair-balancer", Host: ih.Name,

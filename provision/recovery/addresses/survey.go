@@ -77,7 +77,14 @@ func (c *change) survey(ctx context.Context) error {
 		c.MovedFrom = append(c.MovedFrom, texts(h.former)...)
 	}
 	c.whole = c.Only(func(inventory.Host) bool { return true })
-	rejoin.GoOnWithoutBare(c.Kit, c.Cluster.Spec.Hosts)
+	c.masters = map[string]host.Host{}
+	for _, ih := range c.Connected(c.Cluster.ControlPlanes()) {
+		c.masters[ih.Name], _ = c.Host(ih.Name) // it is connected
+	}
+	enrolled := slices.DeleteFunc(inventory.DedicatedBalancers(c.Cluster.Spec.Hosts), func(ih inventory.Host) bool {
+		return c.Facts[ih.Name].Marker.CASHA256 == "" // the others may only have lost keepalived's file
+	})
+	rejoin.GoOnWithoutBare(c.Kit, c.Cluster.Spec.Hosts, inventory.HostNames(enrolled)...)
 	for _, name := range c.Admission().MissedRotation { // its certificates may need a CA that is gone
 		c.GoOnWithout(name, "it has CAs that the cluster has replaced")
 	}
@@ -88,7 +95,7 @@ func (c *change) survey(ctx context.Context) error {
 		return err
 	}
 	c.sick = spare.Sick(ctx, c.Session, slices.DeleteFunc(slices.Clone(c.Cluster.Spec.Hosts), isMaster))
-	balancing := c.where(func(h movedHost) bool { return isMaster(h.Host) && c.Cluster.RunsHAProxy(h.Host) })
+	balancing := c.where(func(h movedHost) bool { return c.sick[h.Name] == nil && c.Cluster.RunsHAProxy(h.Host) })
 	faults := spare.SickBalancers(ctx, c.Session, balancing)
 	c.withoutBalancer = slices.DeleteFunc(balancing, func(ih inventory.Host) bool { return !spare.LacksProgram(faults[ih.Name]) })
 	if err := c.chooseWay(ctx); err != nil {
@@ -217,10 +224,9 @@ func (c *change) spare(v quorum.Verdict) {
 			c.GoOnWithout(name, "it is not a member of etcd")
 		}
 	}
-	c.withoutVote = map[string]host.Host{}
 	for _, m := range v.Members {
-		if h, err := c.Host(m.Name); err == nil && !m.Healthy {
-			c.withoutVote[m.Name] = h
+		if _, err := c.Host(m.Name); err == nil && !m.Healthy {
+			c.withoutVote = append(c.withoutVote, m.Name)
 		}
 	}
 	c.stranded = slices.DeleteFunc(slices.Clone(v.Members), func(m quorum.Member) bool { return m.MovedTo == "" || c.LeftOut()[m.Name] == nil })
