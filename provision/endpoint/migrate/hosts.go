@@ -62,7 +62,7 @@ func (m *move) certificates(add, drop []string) phase.Stage {
 }
 
 func (m *move) explainCertificate(f host.File) phase.Change {
-	text := "also for " + m.change.To.String()
+	text := "also for " + m.Cluster.EndpointSettings().String()
 	if m.Finish {
 		text = "no longer for " + m.change.From.String()
 	}

@@ -67,8 +67,11 @@ func (m *move) stages() []phase.Stage {
 		return m.finish()
 	case m.change != nil:
 		return m.begin()
-	case !m.Finish && len(m.kubeconfigs) > 0: // nodes that were not listed during the change
-		return apply.Stages(m.Kit, apply.Hooks{BeforeJoin: m.moveNodes()})
+	case !m.Finish && len(m.kubeconfigs) > 0: // nodes that were not listed during the change, or have an older disk
+		return apply.Stages(m.Kit, apply.Hooks{
+			BeforeBalancers: []phase.Stage{m.certificates(kubeadm.EndpointNames(m.Cluster), nil)},
+			BeforeJoin:      append(m.moveNodes(), phase.InParallel(m.Cluster.ControlPlanes(), m.documents)),
+		})
 	}
 	return nil
 }

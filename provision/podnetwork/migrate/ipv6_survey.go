@@ -13,6 +13,7 @@ import (
 	"github.com/ha-install/ha-install/provision/controlplane"
 	"github.com/ha-install/ha-install/provision/etcd"
 	"github.com/ha-install/ha-install/provision/failure"
+	"github.com/ha-install/ha-install/provision/internal/gatekeeper"
 	"github.com/ha-install/ha-install/provision/internal/hostio"
 	"github.com/ha-install/ha-install/provision/internal/repoint"
 	"github.com/ha-install/ha-install/provision/internal/unlisted"
@@ -43,7 +44,8 @@ func (m *move) surveyFamilies(ctx context.Context, client *kube.Client) (*additi
 		err = node.RequireImmutableSettings(stored, wanted)
 	}
 	a := &addition{move: m, stage: config.Annotations[podnetwork.AddingIPv6], registered: map[string]bool{}}
-	if err != nil || !begins && a.stage == "" {
+	masterLacksIt := m.Admission().Has(gatekeeper.AddIPv6) && m.Cluster.Spec.Network.DualStack() // as after a return to an older disk
+	if err != nil || !begins && a.stage == "" && !masterLacksIt {
 		return nil, err
 	}
 	list, err := client.CoreV1().Nodes().List(ctx, metav1.ListOptions{})

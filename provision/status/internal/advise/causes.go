@@ -43,6 +43,7 @@ func (c *diagnosis) causes() []remedy.Cause {
 		c.hostCauses(inventory.RoleLoadBalancer),
 		c.staleBalancerCauses(),
 		c.hostCauses(inventory.RoleWorker),
+		c.formerEndpointCauses(),
 		c.nodeCauses(),
 	)
 	if len(c.st.Running) == 0 {
@@ -94,16 +95,19 @@ func (c *diagnosis) masterCauses() (all []remedy.Cause) {
 	return append(c.interruptedCause(), masters...)
 }
 
-// rebootLast puts what apply repairs before an interrupted reboot, whose gates would stop at it.
+// rebootLast puts what another verb repairs before an interrupted reboot, whose gates would stop at it.
 func rebootLast(causes []remedy.Cause) []remedy.Cause {
 	at := slices.IndexFunc(causes, func(c remedy.Cause) bool { return c.Command.Like(advice.Reboot()) })
-	if at < 0 || !slices.ContainsFunc(causes, func(c remedy.Cause) bool { return c.Command == remedy.Apply && !c.Vague }) {
+	byOtherVerb := func(c remedy.Cause) bool {
+		return c.Fixes && c.RunOn == "" && !c.Vague && !c.Command.Like(advice.Reboot())
+	}
+	if at < 0 || !slices.ContainsFunc(causes, byOtherVerb) {
 		return causes
 	}
 	return slices.Concat(causes[:at], causes[at+1:], causes[at:at+1])
 }
 
-// mendFirst puts a full etcd and the hosts that lack a program before an interrupted operation, which would stop
+// mendFirst puts a full etcd and the hosts that lack a program or a file before an interrupted operation, which would stop
 // at them. The operations that bring the cluster back finish without such a host, and apply waits for them.
 func (c *diagnosis) mendFirst(causes []remedy.Cause) []remedy.Cause {
 	at := slices.IndexFunc(causes, func(c remedy.Cause) bool { return c.Kind == "operation-unfinished" })
@@ -114,9 +118,21 @@ func (c *diagnosis) mendFirst(causes []remedy.Cause) []remedy.Cause {
 	if at < 0 || slices.ContainsFunc(repairs, c.st.Found.Has) {
 		return causes
 	}
-	rank := map[string]int{"etcd-quota": -2, string(diagnose.MissingProgram): -1}
-	slices.SortStableFunc(causes[at:], func(a, b remedy.Cause) int { return rank[a.Kind] - rank[b.Kind] })
+	slices.SortStableFunc(causes[at:], func(a, b remedy.Cause) int { return urgency(b) - urgency(a) })
 	return causes
+}
+
+// urgency is above 0 for the causes that no interrupted operation repairs by itself.
+func urgency(cause remedy.Cause) int {
+	nodeDaemon := cause.Component == string(diagnose.Kubelet) || cause.Component == string(diagnose.Containerd)
+	lacksFile := cause.Kind == "not-installed" || cause.Kind == string(diagnose.BadConfig)
+	switch {
+	case cause.Kind == "etcd-quota":
+		return 2
+	case cause.Kind == string(diagnose.MissingProgram), nodeDaemon && lacksFile && cause.Command == remedy.Apply:
+		return 1
+	}
+	return 0
 }
 
 // spaceFirst puts a full etcd before all else, as long as enough members run to free it. Every other repair needs writes.

@@ -54,7 +54,8 @@ func (d hostDiagnosis) causes() []remedy.Cause {
 	if slices.Contains(d.st.Found.StrayHolds, d.h.Name) && len(d.st.Running) == 0 {
 		return []remedy.Cause{d.cause("not-installed", "it was stopped by an operation that has ended without it").FixedBy(remedy.Apply)}
 	}
-	if slices.Contains(d.st.Found.Moved, d.h.Name) && d.givenUp(d.h.Name) {
+	movedMaster := slices.Contains(d.st.Found.Moved, d.h.Name) || d.h.Role == inventory.RoleControlPlane && d.h.NodeFacts.OtherAddress != ""
+	if movedMaster && d.givenUp(d.h.Name) {
 		return []remedy.Cause{d.rejoin(d.cause(string(diagnose.Removed), "it has a new address, and is not a member of etcd"))}
 	}
 	if was := d.h.NodeFacts.OtherAddress; was != "" {

@@ -1,9 +1,13 @@
 package advise
 
 import (
+	"slices"
+
+	"github.com/ha-install/ha-install/provision/internal/declared"
 	"github.com/ha-install/ha-install/provision/status/internal/facts"
 	"github.com/ha-install/ha-install/provision/status/internal/judge"
 	"github.com/ha-install/ha-install/provision/status/internal/remedy"
+	"github.com/ha-install/ha-install/templates"
 )
 
 func localCause(f judge.SharedFault, kind string) remedy.Cause {
@@ -23,8 +27,17 @@ func (c *diagnosis) staleBalancerCauses() []remedy.Cause {
 		}
 	}
 	for _, h := range c.st.Hosts {
-		if h.LocalBalancer && !c.st.OutOfService(h.Name) && h.Units["haproxy"] == facts.OK && h.BackendErr != "" && h.BackendErr != facts.NoAnswerInTime {
-			return []remedy.Cause{remedy.Cause{Kind: "backend", Host: h.Name, Component: "haproxy", Text: h.Name + ": HAProxy runs, but not as the local balancer"}.FixedBy(remedy.Apply)}
+		if c.st.OutOfService(h.Name) || h.Units["haproxy"] != facts.OK || h.BackendErr == "" || h.BackendErr == facts.NoAnswerInTime {
+			continue
+		}
+		cause := remedy.Cause{Kind: "backend", Host: h.Name, Component: "haproxy"}.FixedBy(remedy.Apply)
+		if h.LocalBalancer {
+			cause.Text = h.Name + ": HAProxy runs, but not as the local balancer"
+			return []remedy.Cause{cause}
+		}
+		if slices.ContainsFunc(h.Gaps, func(g declared.Gap) bool { return g.Name == templates.HAProxyConfigPath }) {
+			cause.Text = h.Name + ": HAProxy runs, but not with the cluster's configuration"
+			return []remedy.Cause{cause}
 		}
 	}
 	return nil

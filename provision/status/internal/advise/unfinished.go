@@ -1,6 +1,7 @@
 package advise
 
 import (
+	"net"
 	"slices"
 
 	"github.com/ha-install/ha-install/provision/internal/advice"
@@ -61,4 +62,23 @@ func (c *diagnosis) cordonCauses() []remedy.Cause {
 		return nil
 	}
 	return []remedy.Cause{remedy.Cause{Kind: "stale-cordon", Text: c.st.Cordons.String()}.FixedBy(remedy.Apply)}
+}
+
+// formerEndpointCauses names the nodes that have missed a finished change of the endpoint, as after a return to an older disk.
+func (c *diagnosis) formerEndpointCauses() (all []remedy.Cause) {
+	found := c.st.Found
+	changes := func(f gatekeeper.Finding) bool {
+		return f.State <= gatekeeper.Reset || f.State == gatekeeper.EndpointChange
+	}
+	if c.st.Adopted || found.Superseded != nil || slices.ContainsFunc(found.Findings, changes) {
+		return nil
+	}
+	for _, h := range c.st.Hosts {
+		server, _, _ := net.SplitHostPort(h.Server) // "" if it is unknown
+		if server != "" && server != h.Address && h.Server != c.st.Endpoint.Address && !c.st.OutOfService(h.Name) {
+			cause := remedy.Cause{Kind: "endpoint", Host: h.Name, Text: h.Name + ": its kubeconfig has " + h.Server + ", which is not the cluster's endpoint"}
+			all = append(all, cause.FixedBy(advice.MigrateEndpoint(false)))
+		}
+	}
+	return all
 }

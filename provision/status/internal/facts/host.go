@@ -85,7 +85,8 @@ type HostDetails struct {
 	// DamagedForKubelet lists the certificates that the kubelet must load, and that do not parse.
 	DamagedForKubelet []string
 	NodeFacts         NodeFacts
-	NodeIPIsSet       bool // its kubelet has a flag with its internal address
+	NodeIPIsSet       bool   // its kubelet has a flag with its internal address
+	Server            string // the "host:port" by which its kubeconfig reaches the API; "" if unknown
 	Memory            Memory
 	MemoryLimits      map[string]int64 // in bytes, of the static pods that have one
 	Restarts          []Restart        // of the last hour, planned ones included

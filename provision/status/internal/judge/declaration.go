@@ -53,6 +53,9 @@ func (c *evaluation) declaration() {
 		for _, f := range h.BootFaults {
 			hosts[f.String()] = append(hosts[f.String()], h.Name)
 		}
+		if slices.Contains(c.st.Found.Moved, h.Name) || h.NodeFacts.OtherAddress != "" { // its former address is no edit
+			continue
+		}
 		for _, text := range c.undoneByUpgrade(h.Edits) {
 			hosts[text] = append(hosts[text], h.Name)
 		}

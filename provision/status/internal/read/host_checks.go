@@ -142,6 +142,7 @@ func (c *hostChecks) noteDaemons(ctx context.Context, q *look.Questions) {
 		_, _ = declared.ReadLive(ctx, q, cluster)
 		_, _ = preflight.NextBoot(ctx, cluster, c.ih, q)
 		handedit.Note(q, c.ih)
+		q.Files = append(q.Files, endpointKubeconfig(c.ih))
 	}
 	if c.ih.Role == inventory.RoleControlPlane {
 		_, _ = staticpod.Read(ctx, q, c.ih)
@@ -168,6 +169,7 @@ func (c *hostChecks) daemons(ctx context.Context, h host.Reader) {
 		})
 		c.check("what its next boot would do", func() (err error) { st.BootFaults, err = preflight.NextBoot(ctx, cluster, c.ih, h); return err })
 		c.check("its settings", func() (err error) { st.Edits, err = c.configs.OnNode(ctx, h, c.ih); return err })
+		c.checks.Go(func() { st.Server = readServer(ctx, h, c.ih) })
 		c.check("what its pods need", func() (err error) { st.Live, err = declared.ReadLive(ctx, h, cluster); return err })
 		c.check("its kubelet's address", func() (err error) { st.NodeIPIsSet, err = kubeletflags.HasInternalAddress(ctx, h, c.ih); return err })
 	}
