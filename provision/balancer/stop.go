@@ -7,6 +7,7 @@ import (
 	"github.com/ha-install/ha-install/inventory"
 	"github.com/ha-install/ha-install/provision/host"
 	"github.com/ha-install/ha-install/provision/hostfiles"
+	"github.com/ha-install/ha-install/provision/internal/hostio"
 	"github.com/ha-install/ha-install/provision/node"
 	"github.com/ha-install/ha-install/provision/phase"
 	"github.com/ha-install/ha-install/provision/session"
@@ -43,10 +44,17 @@ func Reset(k *node.Kit, ih inventory.Host) phase.Phase {
 		Name: name, Host: ih.Name,
 		Do: func(ctx context.Context) error {
 			h := k.On(ih.Name)
-			if k.Cluster.BalancingOn(ih).HasLocalBalancer(ih) {
-				return stopLocal(ctx, h)
+			if !k.Cluster.BalancingOn(ih).HasLocalBalancer(ih) {
+				return stopUnits(ctx, h)
 			}
-			return stopUnits(ctx, h)
+			vrrp, err := hostio.ReadOptional(ctx, h, templates.KeepalivedPath)
+			if err != nil {
+				return err
+			}
+			if hostfiles.HasHeader(vrrp) { // the inventory has another mode than the host
+				return stopUnits(ctx, h)
+			}
+			return stopLocal(ctx, h)
 		},
 	}
 }

@@ -27,7 +27,7 @@ func (r *clusterReset) stages() []phase.Stage {
 		phase.One(r.backup()),
 		r.InParallel(r.owned(c.Workers()), node.Reset),
 		phase.InParallel(r.owned(c.ControlPlanes()), r.resetMaster),
-		r.InParallel(r.owned(possibleBalancers(c)), balancer.Reset),
+		r.InParallel(r.owned(r.possibleBalancers()), balancer.Reset),
 		r.InParallel(r.owned(append(inventory.DedicatedBalancers(c.Spec.Hosts), c.Workers()...)), node.Unmark),
 		r.InParallel(r.owned(c.ControlPlanes()), node.Unmark), // last: their markers say that a reset is unfinished
 	)
@@ -35,6 +35,8 @@ func (r *clusterReset) stages() []phase.Stage {
 
 // possibleBalancers returns the hosts that run a balancer, or may still run one from an earlier
 // inventory.
-func possibleBalancers(c *inventory.Cluster) []inventory.Host {
-	return slices.DeleteFunc(slices.Clone(c.Spec.Hosts), func(h inventory.Host) bool { return h.Role != inventory.RoleLoadBalancer && !c.RunsHAProxy(h) })
+func (r *clusterReset) possibleBalancers() []inventory.Host {
+	return slices.DeleteFunc(slices.Clone(r.Cluster.Spec.Hosts), func(ih inventory.Host) bool {
+		return ih.Role != inventory.RoleLoadBalancer && !r.Cluster.RunsHAProxy(ih) && !r.seen[ih.Name].balancer
+	})
 }

@@ -14,6 +14,7 @@ import (
 	"github.com/ha-install/ha-install/provision/session"
 	"github.com/ha-install/ha-install/provision/snapshot"
 	"github.com/ha-install/ha-install/provision/state"
+	"github.com/ha-install/ha-install/templates"
 )
 
 // Options configures a reset.
@@ -38,6 +39,7 @@ type clusterReset struct {
 type resetFacts struct {
 	state.Marker
 	manifest, data bool // of etcd
+	balancer       bool // it has a file that only our balancers have
 }
 
 // probeHosts reads which cluster each host belongs to, and whether it has an etcd.
@@ -48,9 +50,10 @@ func (r *clusterReset) probeHosts(ctx context.Context) (err error) {
 		} else if err != nil {
 			return f, err
 		}
-		there, err := h.Stat(ctx, layout.EtcdManifest, layout.EtcdMemberDir)
+		there, err := h.Stat(ctx, layout.EtcdManifest, layout.EtcdMemberDir, templates.HAProxyCAPath)
 		_, f.manifest = there[layout.EtcdManifest]
 		_, f.data = there[layout.EtcdMemberDir]
+		_, f.balancer = there[templates.HAProxyCAPath]
 		return f, err
 	})
 	return err
