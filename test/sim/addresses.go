@@ -31,7 +31,13 @@ func (h *Host) bindsEtcd() bool {
 
 // bindsVRRP reports whether keepalived's configuration has the host's address. Otherwise it is at fault, and silent.
 func (h *Host) bindsVRRP() bool {
-	return !h.moved || bytes.Contains(h.Files["/etc/keepalived/keepalived.conf"].Content, []byte("unicast_src_ip "+h.address+"\n"))
+	return !h.moved || h.Units["keepalived.service"].source == h.address
+}
+
+func sourceIn(config []byte) string {
+	_, rest, _ := bytes.Cut(config, []byte("unicast_src_ip "))
+	address, _, _ := bytes.Cut(rest, []byte("\n"))
+	return string(address)
 }
 
 // reportAddress gives a Node's status the host's address, once the kubelet has that in its flags.

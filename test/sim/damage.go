@@ -57,6 +57,9 @@ func (h *Host) takeAway(kind, name string) (had bool) {
 		delete(h.Packages, name)
 		had = true
 	case "file":
+		if f, there := h.Files[name]; there && name == haproxyConfig {
+			h.takenSettings = f
+		}
 		_, had = h.Files[name]
 		delete(h.Files, name)
 	}
@@ -188,7 +191,7 @@ func (h *Host) followKubelet() {
 	typed(stored, &n)
 	now := corev1.NodeCondition{Type: corev1.NodeReady, Status: corev1.ConditionTrue}
 	switch {
-	case !h.active(kubeletUnit):
+	case !h.active(kubeletUnit), h.cutOffByOlderDisk():
 		now.Status, now.Reason, now.Message = corev1.ConditionUnknown, "NodeStatusUnknown", kubeletSilent
 	case !h.active(containerdUnit), string(h.Files[containerdConfig].Content) == dockersConfig:
 		now.Status, now.Reason, now.Message = corev1.ConditionFalse, "KubeletNotReady", runtimeDown

@@ -28,10 +28,13 @@ func (w *World) Revert(name string, to *Disks) {
 	defer w.mu.Unlock()
 	h := w.hosts[name]
 	boots, lost, damaged := h.boots, h.Lost, h.damaged
-	peers := h.Files[keepalivedConfig].sum()
+	peers, server := h.Files[keepalivedConfig].sum(), h.kubeletServer()
 	h.take(to.state.hosts[name])
 	if older := h.Files[keepalivedConfig].sum(); older != peers {
 		w.olderPeers = append(w.olderPeers, name+" "+older)
+	}
+	if older := h.kubeletServer(); older != server {
+		h.olderServer, damaged = older, true
 	}
 	h.boots, h.Lost, h.damaged = boots, lost, damaged
 	h.gone, h.secrets = true, nil
@@ -78,4 +81,25 @@ func (h *Host) runsOlderPeers() bool {
 		sum, own := strings.CutPrefix(entry, h.name+" ")
 		return own && strings.Contains(h.Units["keepalived.service"].Runs, sum)
 	})
+}
+
+func (h *Host) kubeletServer() string {
+	if m := h.w.servers.of(h.Files[kubeletConf], serverLine.FindSubmatch); m != nil {
+		return string(m[1])
+	}
+	return ""
+}
+
+// usesOlderServer reports whether the host's kubelet has an endpoint that Revert has brought back.
+func (h *Host) usesOlderServer() bool {
+	return h.olderServer != "" && h.olderServer == h.kubeletServer()
+}
+
+// cutOffByOlderDisk reports whether that endpoint is gone.
+func (h *Host) cutOffByOlderDisk() bool {
+	if !h.usesOlderServer() {
+		return false
+	}
+	server, served := h.endpointIn(h.w.up())
+	return server != "" && !served
 }

@@ -58,12 +58,20 @@ func (h *Host) askHAProxy(argv []string) ([]byte, error) {
 // backends are the hosts that HAProxy's configuration names as servers.
 func (h *Host) backends() []*Host {
 	var all []*Host
-	for _, f := range h.w.lists.of(h.Files[haproxyConfig], apiServerLines) {
+	for _, f := range h.w.lists.of(h.haproxySettings(), apiServerLines) {
 		if !h.w.hasLeft(f[1], f[2]) {
 			all = append(all, h.w.hosts[f[1]])
 		}
 	}
 	return slices.DeleteFunc(all, func(s *Host) bool { return s == nil })
+}
+
+// haproxySettings returns HAProxy's file, or the one that Damage has taken from under the running process.
+func (h *Host) haproxySettings() File {
+	if f, there := h.Files[haproxyConfig]; there || !h.active(haproxyUnit) {
+		return f
+	}
+	return h.takenSettings
 }
 
 // apiServerLines returns the words of each line that names an API server.
@@ -82,14 +90,14 @@ func apiServerLines(config []byte) (lines [][]string) {
 // balancesAt reports whether the host's HAProxy runs with its files, as a local balancer at this port.
 func (h *Host) balancesAt(port string) bool {
 	return h.active(haproxyUnit) && h.Units[haproxyUnit].Runs == h.sums("/etc/haproxy") &&
-		strings.Contains(string(h.Files[haproxyConfig].Content), "bind 127.0.0.1:"+port+"\n")
+		strings.Contains(string(h.haproxySettings().Content), "bind 127.0.0.1:"+port+"\n")
 }
 
 var apiBind = regexp.MustCompile(`\nfrontend kube-apiserver(?:-clients)?\n +bind \S*:(\d+)`)
 
 // nodeBalancerPort returns the port of a running HAProxy that can share its host with an API server, or "".
 func (h *Host) nodeBalancerPort() string {
-	m := apiBind.FindSubmatch(h.Files[haproxyConfig].Content)
+	m := apiBind.FindSubmatch(h.haproxySettings().Content)
 	if m == nil || string(m[1]) == "6443" || !h.active(haproxyUnit) {
 		return ""
 	}
@@ -190,13 +198,13 @@ func (w *World) out(name string) bool {
 }
 
 // inspectDrain requires that the other API servers are available when one is drained. It
-// excuses destroyed hosts and the effects of an injected fault.
+// excuses destroyed hosts, masters that etcd has given up, and the effects of an injected fault.
 func (w *World) inspectDrain(server string) {
 	if !slices.ContainsFunc(w.up(), func(h *Host) bool { return h.name != server }) && !w.faulted {
 		w.accuse("%s is drained, and no other API server is there", server)
 	}
 	for _, h := range w.sorted() {
-		if _, master := h.Files["/etc/kubernetes/manifests/kube-apiserver.yaml"]; !master || h.name == server || h.gone {
+		if _, master := h.Files["/etc/kubernetes/manifests/kube-apiserver.yaml"]; !master || h.name == server || h.gone || h.listed() == nil {
 			continue
 		}
 		if w.out(h.name) {

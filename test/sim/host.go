@@ -170,10 +170,12 @@ type Host struct {
 
 	work work // on a database with weight
 
-	damaged bool                // by Damage
-	missed  []string            // the writes of Write that its data lacks
-	stopped *contents           // what its data holds instead; nil if it lacks none
-	secrets *[len(caFiles)]File // as inspectSecrets has last seen them
+	damaged       bool                // by Damage
+	olderServer   string              // the endpoint that Revert has given its kubelet back
+	takenSettings File                // the haproxy.cfg that Damage has taken
+	missed        []string            // the writes of Write that its data lacks
+	stopped       *contents           // what its data holds instead; nil if it lacks none
+	secrets       *[len(caFiles)]File // as inspectSecrets has last seen them
 }
 
 // Unit is a systemd service.
@@ -185,6 +187,7 @@ type Unit struct {
 	retries   bool     // it exits at once, and systemd starts it again
 	peers     []string // keepalived's, by that configuration
 	router    string   // its router ID
+	source    string   // the address that it sends from
 	addresses []string // keepalived's VIPs, or what HAProxy binds
 }
 

@@ -15,12 +15,12 @@ func (w *World) FollowEndpoints() {
 	w.inspectServed("")
 }
 
-// inspectServed accepts the losses if act is "".
+// inspectServed accepts the losses if act is "", and that of a former endpoint which an older disk has brought back.
 func (w *World) inspectServed(act string) {
 	up := w.up()
 	for _, h := range w.sorted() {
 		server, is := h.endpointIn(up)
-		if !is && server != "" && w.served[h.name] && act != "" && !w.MayLoseQuorum && !w.MayLoseEndpoint && len(up) > 0 {
+		if !is && server != "" && w.served[h.name] && act != "" && !w.MayLoseQuorum && !w.MayLoseEndpoint && len(up) > 0 && !h.usesOlderServer() {
 			w.accuse("%s took the endpoint %s away from %s", act, server, h.name)
 		}
 		w.served[h.name] = is

@@ -131,6 +131,7 @@ func (h *Host) start(argv []string, unit string) error {
 		h.drained = map[string]bool{} // a new process
 	}
 	u.peers, u.router = peersIn(string(h.Files["/etc/keepalived/keepalived.conf"].Content))
+	u.source = sourceIn(h.Files[keepalivedConfig].Content)
 	u.addresses = h.addressesIn(unit)
 	if unit == "kubelet.service" {
 		h.startPods()

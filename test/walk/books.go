@@ -25,8 +25,20 @@ type books struct {
 	backups map[string][]string
 	// moments are those of the log of changes, oldest first.
 	moments []moment
+	// derived are the paths of the backups that were computed from it.
+	derived []string
+	// olderKeys are the keys for Secrets that an older disk has brought back, by master. Only the way out must replace them.
+	olderKeys map[string][]string
+	// unreachable has the writes that a rebuild from a survivor need not save, but may: a master can have them in the
+	// data of an interrupted rebuild. Its keys are those of clusters.
+	unreachable map[string][]string
 	// reset is set once the operator has given up all data, until a new cluster takes writes.
 	reset bool
+}
+
+func newBooks() books {
+	empty := func() map[string][]string { return map[string][]string{} }
+	return books{clusters: empty(), backups: empty(), olderKeys: empty(), unreachable: empty()}
 }
 
 func (o *Operator) cluster() string {
@@ -72,18 +84,18 @@ func (o *Operator) reachable() []string {
 }
 
 // account books the backups that a command has taken, and what it may give up: with the operator's backup all that
-// came after it, and otherwise only what no host with power had. had is what reachable said before the command.
-func (o *Operator) account(c command, had []string, note state.RestoreNote) {
+// came after it, and otherwise only what no host with power had. had is what reachable said before the command,
+// and all are the writes that the cluster had acknowledged by then.
+func (o *Operator) account(c command, had, all []string, note state.RestoreNote) {
 	taken, err := backup.In(scenario.BackupsIn(o.World).Directory, o.Current().Metadata.Name).List()
 	if err != nil {
 		o.wrong("the backups: %v", err)
 	}
 	for _, b := range taken {
 		switch _, known := o.books.backups[b.Path]; {
-		case known:
-		case b.Manifest.Derived != nil:
-			o.books.backups[b.Path] = o.books.writesAt(c.at)
-		default:
+		case b.Manifest.Derived != nil && !slices.Contains(o.books.derived, b.Path): // one on the masters may have its name
+			o.books.backups[b.Path], o.books.derived = o.books.writesAt(c.at), append(o.books.derived, b.Path)
+		case !known:
 			o.books.backups[b.Path] = had
 		}
 	}
@@ -108,7 +120,7 @@ func (o *Operator) account(c command, had []string, note state.RestoreNote) {
 	case resumed && note.Former != "":
 		o.books.clusters[note.Token] = former
 	case note.Way == "survivor":
-		o.books.clusters[note.Token] = had
+		o.books.clusters[note.Token], o.books.unreachable[note.Token] = had, all
 	default:
 		o.books.clusters[note.Token] = o.books.backups[note.From]
 	}
@@ -117,6 +129,10 @@ func (o *Operator) account(c command, had []string, note state.RestoreNote) {
 // audit compares the cluster with the books.
 func (o *Operator) audit() (complaints []string) {
 	want, stored := sets.New(o.books.clusters[o.cluster()]...), sets.New(o.stored()...)
+	if saved := stored.Intersection(sets.New(o.books.unreachable[o.cluster()]...)); !want.IsSuperset(saved) {
+		want = want.Union(saved)
+		o.books.clusters[o.cluster()] = sets.List(want)
+	}
 	if o.books.reset && stored.Len() == 0 {
 		return nil
 	}
@@ -128,6 +144,9 @@ func (o *Operator) audit() (complaints []string) {
 	}
 	for _, name := range o.World.MostRecent() {
 		keys, _ := o.World.Host(name).EncryptionKeys()
+		if older, has := o.books.olderKeys[name]; has && slices.Equal(keys, older) {
+			continue
+		}
 		if len(keys) > 0 && stored.Has(password) && !o.rebuilt && !slices.Contains(keys, o.World.EncryptedWith(sim.Shop+"/"+password)) {
 			complaints = append(complaints, name+" cannot read the tenant's Secret")
 		}

@@ -77,7 +77,7 @@ func (s *Sites) Start(t *testing.T, l Layout, f func(*testing.T, *Operator)) {
 	start, c := s.installed(t, l), scenario.WithoutCA(l.inventory())
 	fakeclock.Run(t, func(t *testing.T) {
 		o := &Operator{t: t, sites: s, tally: &Tally{}, number: s.operators.Add(1), all: everyHost(c), spare: l.Masters + 1}
-		o.books = books{clusters: map[string][]string{}, backups: map[string][]string{}}
+		o.books = newBooks()
 		o.World = start.SlowWorld(t, o.all)
 		o.World.FollowEndpoints()
 		o.World.KeepSnapshots()
@@ -164,7 +164,7 @@ func (o *Operator) run(line string, file *inventory.Cluster, kill Kill) error {
 	}
 	w := o.World
 	before, expiries, recent, note := o.snapshot(), w.Expiries(), w.MostRecent(), o.restoreNote()
-	had := o.reachable()
+	had, all := o.reachable(), o.books.clusters[o.cluster()]
 	w.ExpectPlugin(file.Spec.Network.CNI.Plugin)
 	w.MayLeave, w.MayLoseQuorum = c.hosts, c.stopsEtcd()
 	w.MayRotateCA = c.changesKeys()
@@ -198,7 +198,7 @@ func (o *Operator) run(line string, file *inventory.Cluster, kill Kill) error {
 			w.WipeData(name)
 		}
 	}
-	o.account(c, had, o.restoreNote())
+	o.account(c, had, all, o.restoreNote())
 	o.check()
 	return err
 }

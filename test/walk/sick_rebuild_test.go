@@ -176,7 +176,7 @@ func (o *Operator) during(line, at string, happens func()) error {
 			happens()
 		}
 	})
-	o.account(c, had, o.restoreNote())
+	o.account(c, had, nil, o.restoreNote())
 	return err
 }
 

@@ -1,13 +1,16 @@
 package walk
 
 import (
+	"bytes"
 	"maps"
 	"slices"
 	"strings"
 
 	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
+	certutil "k8s.io/client-go/util/cert"
 
 	"github.com/ha-install/ha-install/inventory"
+	"github.com/ha-install/ha-install/provision/certs"
 	"github.com/ha-install/ha-install/provision/kube"
 	"github.com/ha-install/ha-install/provision/kubehost"
 	"github.com/ha-install/ha-install/provision/status"
@@ -24,7 +27,7 @@ func (o *Operator) Damage(name, kind, item string) error {
 	}
 	ih, _ := o.Current().HostByName(name)
 	if file := sim.ProgramFile(item); had[file].Content != nil && (o.Current().IsAdopted() || writtenByKubeadm(ih, file)) {
-		o.byHand = append(o.byHand, lostFile{name, file, had[file]})
+		o.byHand = append(o.byHand, lostFile{name, ih.InternalAddress, file, had[file]})
 	}
 	o.note("# %s loses the %s %s", name, kind, item)
 	return nil
@@ -37,7 +40,7 @@ func writtenByKubeadm(ih inventory.Host, file string) bool {
 
 // lostFile is one that no verb brings back: root runs kubeadm for it, or it belongs to the owner of an adopted host.
 type lostFile struct {
-	host, path string
+	host, address, path string
 	sim.File
 }
 
@@ -48,9 +51,22 @@ func (o *Operator) mendByHand() {
 		files := o.World.Host(lost.host).Files
 		if files[lost.path].Content == nil && files[kubehost.PKIDir+"/ca.crt"].Content != nil {
 			o.note("# %s gets %s back by hand", lost.host, lost.path)
+			before := lost.Content
+			if ih, listed := o.Current().HostByName(lost.host); listed && o.hasMovedFiles(ih) { // as kubeadm would write it now
+				lost.Content = bytes.ReplaceAll(lost.Content, []byte(lost.address), []byte(ih.InternalAddress))
+			}
 			o.World.PutBack(lost.host, lost.path, lost.File)
+			if !bytes.Equal(before, lost.Content) { // kubeadm restarts the kubelet, which then reports that address
+				o.World.Crash(lost.host, "kubelet.service")
+			}
 		}
 	}
+}
+
+// hasMovedFiles reports whether a host's kubelet has a certificate for the inventory's address.
+func (o *Operator) hasMovedFiles(ih inventory.Host) bool {
+	chain, err := certutil.ParseCertsPEM(o.World.Host(ih.Name).Files[certs.KubeletServer].Content)
+	return err == nil && chain[0].VerifyHostname(ih.InternalAddress) == nil
 }
 
 // Crash ends a daemon, such as kubelet. systemd starts it again unless Damage has taken what it needs.
@@ -92,6 +108,7 @@ func (o *Operator) RevertDisk(name string, to *sim.Disks) {
 	o.destroy(name)
 	o.World.Revert(name, to)
 	o.World.PowerOn(name)
+	o.books.olderKeys[name], _ = o.World.Host(name).EncryptionKeys()
 }
 
 // damage takes the first item from Move.Item on that the host has. Half of the time its daemons notice at once.

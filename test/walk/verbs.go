@@ -14,7 +14,7 @@ import (
 	"strings"
 	"sync"
 
-	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
 	"sigs.k8s.io/yaml"
 
 	"github.com/ha-install/ha-install/cmd"
@@ -32,11 +32,25 @@ type command struct {
 	hosts, with []string
 	from, at    string
 	dead        bool
-	flags       *cobra.Command // after it has parsed args
+	unset       []string // the verb's flags that the line does not give
 }
 
+// parsed has the commands by their lines. cobra never frees the flags of a tree, and a run has some ten thousand lines.
+var parsed sync.Map
+
 // parse fails for a line that the program would reject by its verb, its flags or the number of its arguments.
-func parse(line string) (c command, err error) {
+func parse(line string) (command, error) {
+	if c, known := parsed.Load(line); known {
+		return c.(command), nil
+	}
+	c, err := parseAnew(line)
+	if err == nil {
+		parsed.Store(line, c)
+	}
+	return c, err
+}
+
+func parseAnew(line string) (c command, err error) {
 	c.args = words(strings.TrimPrefix(line, "ha-install "))
 	verb, rest, err := cmd.Commands().Find(c.args)
 	if err == nil {
@@ -52,7 +66,12 @@ func parse(line string) (c command, err error) {
 	if flags.Arg(0) != "INVENTORY" {
 		return c, fmt.Errorf("%q names no inventory", line)
 	}
-	c.verb, c.hosts, c.flags = strings.TrimPrefix(verb.CommandPath(), "ha-install "), flags.Args()[1:], verb
+	c.verb, c.hosts = strings.TrimPrefix(verb.CommandPath(), "ha-install "), flags.Args()[1:]
+	flags.VisitAll(func(f *pflag.Flag) {
+		if !f.Changed {
+			c.unset = append(c.unset, f.Name)
+		}
+	})
 	c.with, _ = flags.GetStringSlice("with") // each is zero if the verb lacks the flag
 	c.from, _ = flags.GetString("from")
 	if at := flags.Lookup("at"); at != nil {
@@ -76,10 +95,7 @@ func words(line string) (all []string) {
 }
 
 // lacks reports whether the verb has a flag that the line does not give.
-func (c command) lacks(flag string) bool {
-	f := c.flags.Flags().Lookup(flag)
-	return f != nil && !f.Changed
-}
+func (c command) lacks(flag string) bool { return slices.Contains(c.unset, flag) }
 
 // stopsEtcd reports whether the verb takes quorum and the endpoint away on purpose.
 func (c command) stopsEtcd() bool {

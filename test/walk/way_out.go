@@ -26,6 +26,8 @@ func (o *Operator) WayOut() {
 		if line == "" && len(o.Wrong) == 0 {
 			st := o.Status(o.Current())
 			if st.State == quorum.Pass && len(st.Unfinished) == 0 {
+				clear(o.books.olderKeys)
+				o.check()
 				return
 			}
 			if line = o.adviceOf(st); line == "" {
@@ -106,7 +108,7 @@ func (o *Operator) follow(line string) string {
 		o.dropGone(line)
 		return ""
 	}
-	if gone := toDelete.FindStringSubmatch(err.Error()); gone != nil && (strings.Contains(line, " --finish") || strings.Contains(line, " rotate-ca")) {
+	if gone := toDelete.FindStringSubmatch(err.Error()); gone != nil && needsAllNodes.MatchString(line) {
 		o.note("%s", gone[0])
 		for name := range strings.FieldsSeq(gone[1]) {
 			o.World.API.Remove("nodes", "", name)

@@ -15,7 +15,8 @@ var (
 	toVersion      = regexp.MustCompile(`^ha-install upgrade finalize --to (v\S+)`)
 	toUnlist       = regexp.MustCompile(`delete (.*?) from the inventory`)
 	toDelete       = regexp.MustCompile(`kubectl delete node((?: (?:cp|w)-\d+)+)`)
-	moreFlags      = regexp.MustCompile(`the same command with (--lost \S+|--accept-data-loss)`)
+	needsAllNodes  = regexp.MustCompile(` (--finish|rotate-ca|migrate network|migrate endpoint)`)
+	moreFlags      = regexp.MustCompile(`the same command with (--lost \S+|--accept-data-loss|--way backup)`)
 	toPowerOff     = regexp.MustCompile(`power off (\S+) instead`)
 )
 

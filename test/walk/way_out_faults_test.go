@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"github.com/ha-install/ha-install/provision/layout"
+	"github.com/ha-install/ha-install/templates"
 )
 
 // fails runs a command whose error is no refusal, and returns its text.
@@ -66,10 +67,71 @@ func TestASecondFaultMeetsAnOperation(t *testing.T) {
 				t.Errorf("w-1 outlasts a master: %s", marker)
 			}
 		}},
+		{"an interrupted reboot meets a host that would not boot", threeMasters, func(_ *testing.T, o *Operator) {
+			o.killAfter("reboot INVENTORY", "record")
+			o.mustDamage("w-1", "file", "/etc/systemd/system/kubelet.service.d/10-kubeadm.conf")
+		}},
 		{"all hosts move, and a master lacks keepalived", Layouts[3], func(_ *testing.T, o *Operator) {
 			o.mustDamage("cp-3", "program", "keepalived")
 			o.relocate()
 			o.must(moveHosts)
+		}},
+		{"a master moves, and a balancer lacks keepalived", threeMasters, func(_ *testing.T, o *Operator) {
+			o.mustDamage("lb-1", "program", "keepalived")
+			o.Renumber("cp-1")
+			o.must(moveHosts)
+		}},
+		{"a backup on the masters has the name of a moment", threeMasters, func(_ *testing.T, o *Operator) {
+			o.KeepLog()
+			o.killAfter("restore INVENTORY --from "+o.Backup(), "backup")
+			o.must("restore INVENTORY --at " + o.books.moments[len(o.books.moments)-1].revision)
+		}},
+		{"a master that a recovery has left out replaces another", Layouts[6], func(_ *testing.T, o *Operator) {
+			o.PowerOff("cp-2")
+			o.mustDamage("cp-1", "file", templates.EncryptionConfigPath)
+			o.relocate()
+		}},
+		{"a rotation stops at a balancer that lacks keepalived", threeMasters, func(_ *testing.T, o *Operator) {
+			o.must(beginRotation)
+			o.mustDamage("lb-1", "program", "keepalived")
+			o.says("rotate-ca", o.fails(finishRotation), "run: ha-install apply INVENTORY")
+		}},
+		{"a worker loses a unit during a rotation", threeMasters, func(_ *testing.T, o *Operator) {
+			o.must(beginRotation)
+			o.killAfter(finishRotation, "certificates")
+			o.mustDamage("w-1", "file", "/etc/systemd/system/containerd.service")
+			o.PowerOff("w-1")
+			o.PowerOn("w-1")
+		}},
+		{"a master loses its kubelet while a full etcd is restored", fourMasters, func(_ *testing.T, o *Operator) {
+			o.FillEtcd()
+			o.killAfter("restore INVENTORY --from "+o.Backup(), "note")
+			o.BreakKubelet("cp-1")
+		}},
+		{"a worker is dead, and a master lacks its local balancer", Layouts[6], func(_ *testing.T, o *Operator) {
+			o.mustDamage("cp-1", "program", "haproxy")
+			o.Crash("cp-1", "haproxy")
+			o.PowerOff("w-1")
+		}},
+		{"all hosts move while a master joins", threeMasters, func(_ *testing.T, o *Operator) {
+			o.killAfter("apply INVENTORY", o.AddMaster()+": join")
+			o.relocate()
+			o.must(moveHosts)
+		}},
+		{"all hosts move, and a balancer has lost keepalived's file", threeMasters, func(_ *testing.T, o *Operator) {
+			o.mustDamage("lb-1", "file", templates.KeepalivedPath)
+			o.relocate()
+			o.must(moveHosts)
+		}},
+		{"the only survivor lacks a unit", threeMasters, func(_ *testing.T, o *Operator) {
+			o.mustDamage("cp-2", "file", "/etc/systemd/system/containerd.service")
+			o.PowerOff("cp-1")
+			o.PowerOff("cp-3")
+		}},
+		{"a reset has an inventory with another mode", Layouts[3], func(t *testing.T, o *Operator) {
+			if err := o.Run("ha-install reset INVENTORY", edited(o.Current(), balanceLocally), Kill{}); err != nil {
+				t.Fatal(err)
+			}
 		}},
 		{"all hosts move again while their balancers run", Layouts[3], func(_ *testing.T, o *Operator) {
 			o.relocate()
@@ -80,8 +142,29 @@ func TestASecondFaultMeetsAnOperation(t *testing.T) {
 	})
 }
 
+// missesEndpoint takes the Which of a move "endpoint".
+func missesEndpoint(name string, which int) func(*testing.T, *Operator) {
+	return func(_ *testing.T, o *Operator) {
+		before := o.World.CopyDisks()
+		o.Make(Move{What: "endpoint", Which: which})
+		o.must("migrate endpoint --finish INVENTORY")
+		o.RevertDisk(name, before)
+	}
+}
+
 func TestAHostReturnsToAnOlderDisk(t *testing.T) {
 	t.Parallel()
+	missesKey := func(verb string) func(*testing.T, *Operator) {
+		return func(t *testing.T, o *Operator) {
+			before := o.World.CopyDisks()
+			o.must(verb+" INVENTORY", verb+" --finish INVENTORY")
+			o.RevertDisk("cp-1", before)
+			o.must("apply INVENTORY")
+			if st := o.Status(o.Current()); len(st.Unfinished) != 1 || st.Unfinished[0].Command != "ha-install "+verb+" INVENTORY" {
+				t.Errorf("status: %+v", st.Unfinished)
+			}
+		}
+	}
 	takeAll(t, []sequence{
 		{"from a rotation of the CAs, and all hosts move", threeMasters, func(_ *testing.T, o *Operator) {
 			o.must(beginRotation)
@@ -94,6 +177,24 @@ func TestAHostReturnsToAnOlderDisk(t *testing.T) {
 		{"from before a rotation of the CAs", threeMasters, func(_ *testing.T, o *Operator) {
 			before := o.World.CopyDisks()
 			o.must(beginRotation, finishRotation)
+			o.RevertDisk("cp-2", before)
+		}},
+		{"from before a new key for Secrets", threeMasters, missesKey("certs rotate-encryption-key")},
+		{"from before a new key for tokens", threeMasters, missesKey("certs rotate-service-account-key")},
+		{"from before a move, whose rebuild loses another master", threeMasters, func(_ *testing.T, o *Operator) {
+			before := o.World.CopyDisks()
+			o.relocate()
+			o.killAfter(moveHosts, "exchange")
+			o.PowerOff("cp-1")
+			o.RevertDisk("cp-2", before)
+		}},
+		{"of a worker, from before a new VIP", threeMasters, missesEndpoint("w-1", 2)},
+		{"of a master, from before a new VIP", threeMasters, missesEndpoint("cp-2", 2)},
+		{"from before a new local port", Layouts[6], missesEndpoint("cp-2", 4)},
+		{"from before the masters held the VIP", Layouts[6], missesEndpoint("cp-2", 1)},
+		{"from before IPv6", threeMasters, func(_ *testing.T, o *Operator) {
+			before := o.World.CopyDisks()
+			o.Make(Move{What: "network", Which: 1})
 			o.RevertDisk("cp-2", before)
 		}},
 		{"from before a change of the VIP", threeMasters, func(_ *testing.T, o *Operator) {
