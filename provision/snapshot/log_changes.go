@@ -73,7 +73,8 @@ func (l *Log) Prove(ctx context.Context) (string, error) {
 		hash := next.Manifest.Snapshot.Hash
 		for _, b := range l.basesOf(h.name) {
 			held := b.Manifest.Snapshot.Contents
-			if hash == nil || held.Revision >= hash.Revision || held.Compacted > max(hash.CompactRevision, 0) || l.archive.Reach(b.Manifest, hash.Revision) < hash.Revision {
+			precedes := hash != nil && held.Revision < hash.Revision && held.Compacted <= max(hash.CompactRevision, 0)
+			if !precedes || l.archive.Reach(b.Manifest, hash.Revision) < hash.Revision {
 				continue
 			}
 			whole, err := l.fetch(ctx, b)
