@@ -134,7 +134,7 @@ func bloat(t *testing.T, path string, f *filler, megabytes int) {
 	if err := f.write(t, megabytes*mega/pageful); err != nil {
 		t.Fatal(err)
 	}
-	etcdctl(t, "cp-1", "compact", "--physical", field(t, etcdctl(t, "cp-1", "endpoint", "status", "-w", "fields"), "Revision"))
+	etcdctl(t, "cp-1", "compact", "--command-timeout=50s", "--physical", field(t, etcdctl(t, "cp-1", "endpoint", "status", "-w", "fields"), "Revision"))
 	for deadline := time.Now().Add(time.Minute); ; time.Sleep(time.Second) {
 		now := membersOf(t, path)
 		least := now.Members[0].DBSize
