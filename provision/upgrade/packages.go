@@ -7,9 +7,11 @@ import (
 	"github.com/ha-install/ha-install/inventory"
 	"github.com/ha-install/ha-install/provision/balancer"
 	"github.com/ha-install/ha-install/provision/bundle"
+	"github.com/ha-install/ha-install/provision/hostfiles"
 	"github.com/ha-install/ha-install/provision/hostpkg"
 	"github.com/ha-install/ha-install/provision/node"
 	"github.com/ha-install/ha-install/provision/phase"
+	"github.com/ha-install/ha-install/templates"
 	"github.com/ha-install/ha-install/templates/timing"
 )
 
@@ -85,6 +87,9 @@ func (u *clusterUpgrade) installNewerPackages(ctx context.Context, ih inventory.
 	if err != nil {
 		return err
 	}
+	if err := u.restoreBalancerFiles(ctx, ih); err != nil {
+		return err
+	}
 	phase.Expect(ctx, node.TotalItemSize(older))
 	if !u.Cluster.Balances(ih) {
 		return node.InstallPackages(ctx, u.Kit, ih, older)
@@ -98,4 +103,25 @@ func (u *clusterUpgrade) installNewerPackages(ctx context.Context, ih inventory.
 		}
 	}
 	return balancer.Start(ctx, u.Session, ih)
+}
+
+// restoreBalancerFiles gives a balancer a file back that it has lost. It has run on without that, but would not start again.
+func (u *clusterUpgrade) restoreBalancerFiles(ctx context.Context, ih inventory.Host) error {
+	if !u.Cluster.RunsHAProxy(ih) {
+		return nil
+	}
+	needed := []string{templates.HAProxyConfigPath, templates.HAProxyCAPath}
+	if u.Cluster.Balances(ih) {
+		needed = append(needed, templates.KeepalivedPath)
+	}
+	missing, err := hostfiles.Missing(ctx, u.On(ih.Name), needed)
+	if err != nil || len(missing) == 0 {
+		return err
+	}
+	for _, p := range balancer.Update(u.Kit, []inventory.Host{ih}).Phases {
+		if p.Host == ih.Name && p.Do != nil {
+			return p.Do(ctx)
+		}
+	}
+	return nil
 }

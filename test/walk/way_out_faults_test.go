@@ -133,6 +133,11 @@ func TestASecondFaultMeetsAnOperation(t *testing.T) {
 				t.Fatal(err)
 			}
 		}},
+		{"an upgrade restarts a balancer that has lost a file", Layouts[6], func(_ *testing.T, o *Operator) {
+			o.mustDamage("cp-1", "file", templates.HAProxyCAPath)
+			o.toWantedVersion()
+			o.must("upgrade INVENTORY")
+		}},
 		{"all hosts move again while their balancers run", Layouts[3], func(_ *testing.T, o *Operator) {
 			o.relocate()
 			o.killAfter(moveHosts, "cp-3: start-keepalived")
