@@ -103,7 +103,7 @@ func (t ScheduledRun) logShortage() (int64, error) {
 	if info, err := os.Stat(filepath.Join(t.Root, layout.EtcdMemberDir, "snap", "db")); err == nil {
 		database = info.Size()
 	}
-	block := int64(disk.Bsize) //nolint:unconvert // macOS has another type
+	block := int64(disk.Bsize)                                               //nolint:unconvert // macOS has another type
 	kubelet, _ := os.ReadFile(filepath.Join(t.Root, kubehost.KubeletConfig)) // without it, the defaults hold
 	reserve := max(diskspace.Eviction(int64(disk.Blocks)*block, kubelet), diskspace.ForRepairs(database)) + backupHeadroom + database
 	return reserve - int64(disk.Bavail)*block, nil
