@@ -36,6 +36,13 @@ func DefragmentMember(ctx context.Context, s *session.Session, ih inventory.Host
 	}}, gate.Loading(s, ih))
 }
 
+// BlocksForLong reports whether a member's defragmentation would outlast a client's request. A drain leaves connected
+// clients where they are, so its Turn then shuts the API server down, which tells them to go.
+func BlocksForLong(ctx context.Context, s *session.Session, ih inventory.Host) bool {
+	member, err := s.Etcd.MemberStatus(ctx, ih.Name)
+	return err == nil && member.DBInUse > etcd.SmallDatabase
+}
+
 // RequireSpaceToDefragment fails unless a master's disk can hold its member's new file beside the old one.
 func RequireSpaceToDefragment(ctx context.Context, s *session.Session, ih inventory.Host, member quorum.Status) error {
 	return requireSpace(ctx, s, ih, diskspace.ForDefragment(member.DBInUse), "etcd writes the data that is in use into a new file, before it deletes the old one")

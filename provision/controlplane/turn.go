@@ -69,8 +69,8 @@ type Exceptions struct {
 	// Lost are hosts that are off. If a master is among them, etcd has no member to spare, and Change
 	// must leave etcd running.
 	Lost []inventory.Host
-	// Defragments means that Change blocks the etcd member, and restarts nothing. The member itself
-	// must then be healthy too.
+	// Defragments means that Change blocks the etcd member, and leaves the manifests alone. The member itself
+	// must then be healthy too. See BlocksForLong.
 	Defragments bool
 	// NoSpace means that etcd rejects writes, so no Node or leader can renew its lease.
 	NoSpace bool
@@ -117,6 +117,8 @@ type activeTurn struct {
 	Turn
 	s       *session.Session
 	changed bool // by this run
+	// sheds means that the API server must send its clients away before a defragmentation.
+	sheds bool
 }
 
 func (t Turn) in(s *session.Session) *activeTurn { return &activeTurn{Turn: t, s: s} }
@@ -234,6 +236,11 @@ func (t *activeTurn) do(ctx context.Context) error {
 		return err
 	}
 	t.changed = true
+	if t.sheds {
+		if err := ShutDownAPIServer(ctx, t.s.On(t.Host.Name), t.Host); err != nil {
+			return err
+		}
+	}
 	err = t.Change(ctx, graceful)
 	if t.isMaster() && t.s.Outage() != nil { // the next run needs this API server
 		err = StartKubeletAfterFailure(ctx, t.s.On(t.Host.Name), err)
@@ -292,7 +299,8 @@ func (t *activeTurn) moveClients(ctx context.Context) error {
 		}
 	}
 	lost := inventory.HostNames(t.Lost)
-	if !t.restarts() { // the clients of a member that is blocked for long are better off elsewhere
+	t.sheds = t.Defragments && !t.NoSpace && BlocksForLong(ctx, t.s, t.Host)
+	if !t.restarts() && !t.sheds { // new clients are better off elsewhere
 		return balancer.Drain(ctx, t.s, t.Host, lost...)
 	}
 	return balancer.DrainToStop(ctx, t.s, t.Host, lost...)

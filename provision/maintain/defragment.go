@@ -3,7 +3,6 @@ package maintain
 import (
 	"context"
 	"fmt"
-	"maps"
 	"slices"
 
 	"github.com/ha-install/ha-install/inventory"
@@ -76,17 +75,10 @@ func defragment(s *session.Session, ih inventory.Host, all bool) controlplane.Tu
 				ih.Name, units.Bytes(member.DBSize), units.Bytes(member.DBSize-member.DBInUse)))
 			return true, nil
 		},
-		Change: func(ctx context.Context, graceful bool) error {
-			if graceful && blocksForLong(ctx, s, ih) {
-				if err := moveConnectedClients(ctx, s, ih); err != nil {
-					return err
-				}
-			}
-			return defragmentMember(ctx, s, ih)
-		},
+		Change: func(ctx context.Context, _ bool) error { return defragmentMember(ctx, s, ih) },
 		Explain: func(ctx context.Context) ([]phase.Change, error) {
 			changes, err := explainDefragment(ctx, s, ih, etcd.Options{ReadOnly: true})
-			if blocksForLong(ctx, s, ih) {
+			if controlplane.BlocksForLong(ctx, s, ih) {
 				changes = append(changes, phase.Change{
 					Kind: phase.ChangeRun, Name: "kube-apiserver", Text: "restarted gracefully first, so that its clients move to the other masters",
 				})
@@ -94,20 +86,6 @@ func defragment(s *session.Session, ih inventory.Host, all bool) controlplane.Tu
 			return changes, err
 		},
 	}
-}
-
-// blocksForLong reports whether the defragmentation would outlast a client's request.
-func blocksForLong(ctx context.Context, s *session.Session, ih inventory.Host) bool {
-	member, err := s.Etcd.MemberStatus(ctx, ih.Name)
-	return err == nil && member.DBInUse > etcd.SmallDatabase
-}
-
-// moveConnectedClients reaches the clients that a drain leaves where they are. Only a graceful shutdown tells them to go.
-func moveConnectedClients(ctx context.Context, s *session.Session, ih inventory.Host) error {
-	if err := balancer.DrainToStop(ctx, s, ih, slices.Collect(maps.Keys(s.LeftOut()))...); err != nil {
-		return err
-	}
-	return controlplane.ShutDownAPIServer(ctx, s.On(ih.Name), ih)
 }
 
 func defragmentOperation(ih inventory.Host) quorum.Operation {
