@@ -14,6 +14,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/ha-install/ha-install/provision/phase"
 	"github.com/ha-install/ha-install/provision/probe"
 	"github.com/ha-install/ha-install/templates"
 	"github.com/ha-install/ha-install/test/lab"
@@ -120,13 +121,13 @@ func (b *bench) passWindow(ctx context.Context, logged bool) (w window, _ error)
 			return w, err
 		}
 	}
-	time.Sleep(recorderStart)
+	phase.Pause(ctx, recorderStart)
 	before, err := b.recordersUsed(ctx)
 	if err != nil {
 		return w, err
 	}
 	w = window{from: time.Now(), logged: logged}
-	time.Sleep(logWindow)
+	phase.Pause(ctx, logWindow)
 	w.to = time.Now()
 	after, err := b.recordersUsed(ctx)
 	for i := range after {

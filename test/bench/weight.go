@@ -167,7 +167,12 @@ func (r *heavyRun) timeIdle(ctx context.Context, into *idleTimes) error {
 	}
 	var statuses, applies []time.Duration
 	for range looks {
-		status, err := r.near(ctx, "status")
+		var status run
+		// The controllers may still be busy with the new objects, and a status that fails is not timed.
+		err := lab.Await(ctx, "status to pass", 3*time.Minute, func(ctx context.Context) (err error) {
+			status, err = r.near(ctx, "status")
+			return err
+		})
 		if err != nil {
 			return err
 		}
