@@ -27,6 +27,7 @@ type rebuildFlags struct {
 	leave      bool   // --leave-backup-on-masters
 	encryption backupcmd.EncryptionFlags
 	identity   string
+	lost       []string // only recover has the flag
 }
 
 func (f *rebuildFlags) add(c *cobra.Command) {
@@ -64,7 +65,7 @@ func (f *rebuildFlags) rebuild(c *cobra.Command, cluster *inventory.Cluster, bas
 			return err
 		}
 	}
-	s := cli.Connect(c, cluster, base)
+	s := cli.ConnectPastLost(c, cluster, base, f.lost)
 	defer s.Close()
 	s.Operation = cli.Operation(c, cluster, args)
 	shown := c.ErrOrStderr()

@@ -53,7 +53,6 @@ var ways = []recovery.Way{recovery.WayBringBack, recovery.WaySurvivor, recovery.
 func newRecover() *cobra.Command {
 	var flags rebuildFlags
 	var way string
-	var lost []string
 	c := cli.InventoryArg(&cobra.Command{
 		Use:   "recover INVENTORY",
 		Short: "Recover a cluster that has lost quorum, with the least data loss",
@@ -69,7 +68,7 @@ func newRecover() *cobra.Command {
 	}
 	c.Flags().StringVar(&way, "way", "", "override the automatic choice: "+strings.Join(names, ", "))
 	_ = c.RegisterFlagCompletionFunc("way", cobra.FixedCompletions(names, cobra.ShellCompDirectiveNoFileComp)) // cannot fail: the flag exists
-	cli.LostFlag(c, &lost, "unreachable masters and balancers that you confirm are off and will stay off", inventory.RoleControlPlane, inventory.RoleLoadBalancer)
+	cli.LostFlag(c, &flags.lost, "unreachable masters and balancers that you confirm are off and will stay off", inventory.RoleControlPlane, inventory.RoleLoadBalancer)
 	c.RunE = func(c *cobra.Command, args []string) error {
 		way = strings.ToLower(way)
 		if way != "" && !slices.Contains(names, way) {
@@ -79,7 +78,7 @@ func newRecover() *cobra.Command {
 		if err != nil {
 			return err
 		}
-		o := recovery.Options{Way: recovery.Way(way), Lost: lost}
+		o := recovery.Options{Way: recovery.Way(way), Lost: flags.lost}
 		if o.Backup, o.Expected, err = flags.backup(cluster, base); err != nil {
 			return err
 		}

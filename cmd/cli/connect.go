@@ -21,7 +21,16 @@ import (
 
 // Connect connects to all hosts of an inventory.
 func Connect(c *cobra.Command, cluster *inventory.Cluster, base string) *session.Session {
-	s := session.Connect(c.Context(), cluster, base, reportSlowDials(c.ErrOrStderr(), Dial(c.Context())))
+	return ConnectPastLost(c, cluster, base, nil)
+}
+
+// ConnectPastLost is Connect, but waits only briefly for the named hosts.
+func ConnectPastLost(c *cobra.Command, cluster *inventory.Cluster, base string, lost []string) *session.Session {
+	dial := Dial(c.Context())
+	if len(lost) > 0 {
+		dial = pastLost(lost, dial)
+	}
+	s := session.Connect(c.Context(), cluster, base, reportSlowDials(c.ErrOrStderr(), dial))
 	s.Log = c.ErrOrStderr()
 	return s
 }
