@@ -4,10 +4,12 @@ package etcdtest
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"net/url"
 	"path/filepath"
 	"strings"
+	"syscall"
 	"testing"
 	"time"
 
@@ -184,6 +186,11 @@ func (m *Member) start() error {
 	cfg.EnableGRPCGateway = false
 	cfg.ZapLoggerBuilder = embed.NewZapLoggerBuilder(zap.NewNop())
 	e, err := embed.StartEtcd(cfg)
+	// A child that another test has forked holds the listeners of the member's last run until its exec.
+	for deadline := time.Now().Add(5 * time.Second); errors.Is(err, syscall.EADDRINUSE) && time.Now().Before(deadline); {
+		<-time.After(50 * time.Millisecond)
+		e, err = embed.StartEtcd(cfg)
+	}
 	if err != nil {
 		return fmt.Errorf("%s: start etcd: %w", m.Name, err)
 	}
