@@ -27,6 +27,9 @@ const (
 
 // State reports whether the host is on.
 func (l *Lab) State(ctx context.Context, host string) (State, error) {
+	if _, emulated := l.machine(host); emulated {
+		return l.machineState(ctx, host)
+	}
 	h, err := l.Host(host)
 	if err != nil {
 		return "", err
@@ -56,10 +59,14 @@ func (l *Lab) PowerOff(ctx context.Context, host string) error {
 
 // PowerOn boots a host that is off and waits until it takes logins.
 func (l *Lab) PowerOn(ctx context.Context, host string) error {
-	if err := l.start(ctx, host); err != nil {
+	start, limit := l.start, l.BootLimit
+	if _, emulated := l.machine(host); emulated {
+		start, limit = l.startMachineAgain, MachineBootLimit
+	}
+	if err := start(ctx, host); err != nil {
 		return err
 	}
-	return l.AwaitLogin(ctx, host, l.BootLimit)
+	return l.AwaitLogin(ctx, host, limit)
 }
 
 func (l *Lab) start(ctx context.Context, host string) error {

@@ -20,7 +20,7 @@ import (
 )
 
 // Machine is a host with a kernel of its own, which QEMU emulates on the containers' bridge. It is
-// many times slower than a container. Of the lab's methods, Exec, Send and AwaitLogin work for it.
+// many times slower than a container. Of the lab's methods, Exec, Send, AwaitLogin, State and PowerOn work for it.
 type Machine struct {
 	Host
 	SELinux bool `json:"selinux"` // enforcing, under Debian's policy
@@ -118,6 +118,7 @@ func (m Machine) emulatorCommand(disk, dir string) ([]string, error) {
 	}
 	return append(board,
 		"-nodefaults", "-display", "none", "-serial", "file:"+filepath.Join(dir, "console"),
+		"-no-shutdown", "-qmp", "unix:"+filepath.Join(dir, monitorSocket)+",server=on,wait=off",
 		"-accel", "tcg", // QEMU takes the first that works
 		"-smp", "2", "-m", strconv.Itoa(m.Memory),
 		"-uuid", fmt.Sprintf("00000000-0000-4000-8000-%x", []byte(mac)),
