@@ -27,11 +27,30 @@ func programs() map[string]string {
 [ "$1" = join ]
 mkdir -p ` + kubehost.PKIDir + ` /var/lib/kubelet
 sed -n 's/.*certificate-authority-data: //p' ` + kubehost.DiscoveryFile + ` | base64 -d >` + kubehost.PKIDir + `/ca.crt
-: >` + kubehost.KubeletConfig + `
+echo 'kind: KubeletConfiguration' >` + kubehost.KubeletConfig + `
+echo 'KUBELET_KUBEADM_ARGS=""' >/var/lib/kubelet/kubeadm-flags.env
+` + podNetwork + `
 systemctl start kubelet
-: >` + kubehost.KubeletConf,
+cp ` + kubehost.DiscoveryFile + " " + kubehost.KubeletConf,
 	}
 }
+
+// podNetwork leaves what flannel, kube-proxy and the policies' agent would, so that status has as much to read as on a real node.
+const podNetwork = `mkdir -p /run/flannel /opt/cni/bin
+echo FLANNEL_MTU=1450 >/run/flannel/subnet.env
+ip link add flannel.1 up type bridge
+seq 0 255 | sed 's|.*|route add 10.244.&.0/24 dev flannel.1|' | ip -batch -
+for p in flannel bridge host-local portmap loopback; do ln -s /bin/true /opt/cni/bin/$p; done
+for p in runc containerd-shim-runc-v2; do ln -s /bin/true /usr/local/bin/$p; done
+cat >/usr/local/sbin/iptables <<'RULES'
+#!/bin/sh
+case $* in
+*PREROUTING) echo -A PREROUTING -j KUBE-SERVICES ;;
+*POSTROUTING) echo -A POSTROUTING -j FLANNEL-POSTRTG ;;
+*FORWARD) echo -A FORWARD -j KUBE-ROUTER-FORWARD ;;
+esac
+RULES
+chmod +x /usr/local/sbin/iptables`
 
 // WriteBundle writes a bundle of stand-ins. It names the images of the real bundle, so the lab's
 // own nodes lack nothing.

@@ -2,6 +2,8 @@ package fleet
 
 import (
 	"context"
+	"fmt"
+	"net"
 	"os"
 	"path/filepath"
 	"slices"
@@ -89,6 +91,7 @@ func (k *Kubelets) register(ctx context.Context, h lab.LightHost) bool {
 	if _, err := os.Stat(filepath.Join(h.Root, kubehost.KubeletConf)); err != nil {
 		return false
 	}
+	tunnel := append(net.HardwareAddr{2, 0}, net.ParseIP(h.Address).To4()...) // the real nodes' flannel makes no route without it
 	room := corev1.ResourceList{"cpu": resource.MustParse("4"), "memory": resource.MustParse("8Gi"), "pods": resource.MustParse("110")}
 	_, err := k.client.CoreV1().Nodes().Create(ctx, &corev1.Node{
 		ObjectMeta: metav1.ObjectMeta{
@@ -97,6 +100,8 @@ func (k *Kubelets) register(ctx context.Context, h lab.LightHost) bool {
 			Annotations: map[string]string{
 				"flannel.alpha.coreos.com/kube-subnet-manager": "true",
 				"flannel.alpha.coreos.com/public-ip":           h.Address,
+				"flannel.alpha.coreos.com/backend-type":        "vxlan",
+				"flannel.alpha.coreos.com/backend-data":        fmt.Sprintf(`{"VNI":1,"VtepMAC":%q}`, tunnel),
 			},
 		},
 		Status: corev1.NodeStatus{
