@@ -70,19 +70,16 @@ func besideMachine(t *testing.T, machine string, masters ...string) []string {
 	return append([]string{"lb-1", machine}, masters...)
 }
 
-// workerWithAKernel joins a machine to masters in containers, shuts them down, reboots it and upgrades it. It leaves no cluster.
+// workerWithAKernel joins a machine to masters in containers, reboots it and upgrades it. It leaves no cluster.
 func workerWithAKernel(t *testing.T) { inOrder(t, lifeOfAMachine(t)...) }
 
 func lifeOfAMachine(t *testing.T) []part {
 	hosts := besideMachine(t, plainMachine, masters...)
-	inventoryOf := func(version string) string {
-		return writeInventoryOf(t, version, hosts, func(d document) { fromBundle(theLab.Bundle(version))(d); withLongShutdown(d) })
-	}
-	before, after := inventoryOf(lab.OlderVersion), inventoryOf(lab.DefaultVersion)
+	before := writeInventoryOf(t, lab.OlderVersion, hosts, fromBundle(theLab.Bundle(lab.OlderVersion)))
+	after := writeInventory(t, hosts, fromBundle(theLab.Bundle(lab.DefaultVersion)))
 	return []part{
 		{"swap and a disabled module are refused", func(t *testing.T) { refuseMachine(t, before) }},
-		{"join", func(t *testing.T) { shell(t, plainMachine, limitLogind); joinMachine(t, before) }},
-		{"shutdown and start", func(t *testing.T) { shutDownWithLogind(t, before, hosts) }},
+		{"join", func(t *testing.T) { joinMachine(t, before) }},
 		{"reboot", func(t *testing.T) {
 			rebootMachine(t, before, plainMachine)
 			wantMachineRuns(t, lab.OlderVersion, plainMachine, masters...)

@@ -10,6 +10,7 @@ import (
 
 	"github.com/ha-install/ha-install/provision/reboot"
 	"github.com/ha-install/ha-install/templates/fields"
+	"github.com/ha-install/ha-install/test/lab"
 )
 
 // limitLogind writes the file that the package unattended-upgrades brings.
@@ -23,12 +24,16 @@ func withLongShutdown(d document) {
 	d.spec()["kubeadm"] = fields.Merge(map[string]any{"kubeletConfiguration": map[string]any{"shutdownGracePeriod": "45s"}}, own)
 }
 
-// installLikeApt blocks a shutdown until 15 s after that is due, and then leaves a file.
+// installLikeApt blocks a shutdown until 20 s after that is due, and then leaves a file.
 const installLikeApt = `systemd-run --quiet systemd-inhibit --what=shutdown --mode=block --who=APT --why=installing \
 sh -c 'until [ -e ` + reboot.ImminentFile + ` ]; do sleep 2; done; sleep 20; touch /root/installed'`
 
-// shutDownWithLogind needs a machine, because only there a kubelet hears of its host's shutdown.
-func shutDownWithLogind(t *testing.T, path string, hosts []string) {
+// workerWithLogind needs a machine, because only there a kubelet hears of its host's shutdown. It leaves no cluster.
+func workerWithLogind(t *testing.T) {
+	hosts := besideMachine(t, plainMachine, "cp-1")
+	path := writeInventory(t, hosts, func(d document) { fromBundle(theLab.Bundle(lab.DefaultVersion))(d); withLongShutdown(d) })
+	shell(t, plainMachine, swapOff+"\n"+limitLogind)
+	installWith(t, path)
 	if held := shell(t, plainMachine, "systemd-inhibit --list --no-legend --no-pager"); !strings.Contains(held, "kubelet") {
 		t.Fatalf("the kubelet does not delay a shutdown: %q", held)
 	}

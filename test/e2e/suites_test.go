@@ -138,6 +138,7 @@ func suites() map[string][]part {
 			{"the VIP on a second card", vipOnASecondCard},
 			{"software passes firewalls", softwarePassesFirewalls},
 			{"a worker under SELinux", workerUnderSELinux},
+			{"a worker with logind", workerWithLogind},
 		},
 		"kernel": {
 			{"a worker with a kernel", workerWithAKernel},
