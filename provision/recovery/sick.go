@@ -36,6 +36,8 @@ func (rc *recovery) findSick(ctx context.Context) {
 			}
 		}
 		clear(rc.sick)
+	} else if resumes {
+		rc.repairForQuorum(installed)
 	}
 	for _, name := range rc.Admission().MissedRotation { // the others may reject its certificates
 		rc.sick[name] = errors.New("it has CAs that the cluster has replaced")
@@ -47,6 +49,23 @@ func (rc *recovery) findSick(ctx context.Context) {
 	}
 	for _, name := range rc.atOldAddress {
 		rc.sick[name] = errors.New("its files have a former address")
+	}
+}
+
+// repairForQuorum notes the masters that lack a program, if an interrupted rebuild has no majority without them.
+// Its members are fixed by then, so it cannot leave them out.
+func (rc *recovery) repairForQuorum(installed []inventory.Host) {
+	outside := func(ih inventory.Host) bool { return !rc.note.Includes(ih) }
+	members, present := slices.DeleteFunc(rc.fullInventory.ControlPlanes(), outside), slices.DeleteFunc(slices.Clone(installed), outside)
+	sound := slices.DeleteFunc(slices.Clone(present), func(ih inventory.Host) bool { return rc.sick[ih.Name] != nil })
+	if len(sound)+len(rc.withoutProgram) > len(members)/2 || rc.Cluster.IsAdopted() {
+		return
+	}
+	for _, ih := range present {
+		if spare.LacksProgram(rc.sick[ih.Name]) {
+			rc.withoutProgram = append(rc.withoutProgram, ih.Name)
+			delete(rc.sick, ih.Name)
+		}
 	}
 }
 

@@ -43,6 +43,12 @@ func TestASecondFaultMeetsAnOperation(t *testing.T) {
 			o.PowerOff("cp-2")
 			o.says("recover", o.fails("recover --lost cp-2 INVENTORY"), "recover has finished, but without cp-1")
 		}},
+		{"one of two survivors loses its kubelet during their rebuild", fourMasters, func(_ *testing.T, o *Operator) {
+			o.PowerOff("cp-2")
+			o.PowerOff("cp-3")
+			o.killAfter("recover --lost cp-2,cp-3 INVENTORY", "cp-4: exchange")
+			o.BreakKubelet("cp-4")
+		}},
 		{"a refused upgrade leaves the backup of an interrupted one", threeMasters, func(_ *testing.T, o *Operator) {
 			o.toWantedVersion()
 			o.killAfter("upgrade INVENTORY", "backup")
