@@ -39,6 +39,7 @@ cp ` + kubehost.DiscoveryFile + " " + kubehost.KubeletConf,
 const podNetwork = `mkdir -p /run/flannel /opt/cni/bin
 echo FLANNEL_MTU=1450 >/run/flannel/subnet.env
 ip link add flannel.1 up type bridge
+ip rule add pref 100 table 100 # with any rule, the local route of servePods goes before longer ones
 seq 0 255 | sed 's|.*|route add 10.244.&.0/24 dev flannel.1|' | ip -batch -
 for p in flannel bridge host-local portmap loopback; do ln -s /bin/true /opt/cni/bin/$p; done
 for p in runc containerd-shim-runc-v2; do ln -s /bin/true /usr/local/bin/$p; done
