@@ -112,7 +112,10 @@ func (h *Host) serving() *member {
 // running is the member that runs on the host; nil when none does.
 func (h *Host) running() *member {
 	m := h.listed()
-	if m == nil || !h.etcdProcess() || h.hit("etcd") || time.Now().Before(h.etcdBack) || h.etcdBusy() || h.data() != strconv.FormatUint(m.id, 10) || h.etcdHas != h.data() {
+	if m == nil || !h.etcdProcess() || h.hit("etcd") || time.Now().Before(h.etcdBack) || h.etcdBusy() {
+		return nil
+	}
+	if h.data() != strconv.FormatUint(m.id, 10) || h.etcdHas != h.data() {
 		return nil
 	}
 	return m

@@ -106,7 +106,10 @@ func (h *Host) apiUp() bool {
 	_, manifest := h.Files["/etc/kubernetes/manifests/kube-apiserver.yaml"]
 	m := h.serving()
 	starts := h.DoesNotStart == "" || h.DoesNotStart != h.apiRuns
-	return !h.apiEnded && starts && !h.work.caches.pending() && manifest && h.valid(pkiDir+"/apiserver-etcd-client.crt") && m != nil && !m.learner && h.leader() != nil && !h.hit("kube-apiserver")
+	if h.apiEnded || !starts || h.work.caches.pending() || !manifest || !h.valid(pkiDir+"/apiserver-etcd-client.crt") {
+		return false
+	}
+	return m != nil && !m.learner && h.leader() != nil && !h.hit("kube-apiserver")
 }
 
 func (h *Host) newEtcd(p *bufconn.Listener) {
