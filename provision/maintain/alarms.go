@@ -3,6 +3,7 @@ package maintain
 import (
 	"context"
 	"fmt"
+	"slices"
 
 	"github.com/ha-install/ha-install/inventory"
 	"github.com/ha-install/ha-install/provision/balancer"
@@ -50,7 +51,7 @@ func (d disarming) stages(ctx context.Context) ([]phase.Stage, error) {
 		return nil, err
 	}
 	works := !d.absent.members && d.allServe(ctx)
-	d.spares = works && len(d.Cluster.ControlPlanes()) >= controlplane.MinMastersToHarden
+	d.spares = works && len(d.Cluster.ControlPlanes()) >= controlplane.MinMastersToHarden && d.allListed(ctx)
 	stages := []phase.Stage{phase.One(d.compact())}
 	if works {
 		stages = append(stages, phase.One(balancer.ReadmitAll(d.Session)))
@@ -69,6 +70,20 @@ func (d disarming) allServe(ctx context.Context) bool {
 		}
 		return gate.UnitActive(d.Session, ih, "haproxy").Run(ctx)
 	}) == nil
+}
+
+// allListed reports whether the balancers know each master, without which none can be drained. An interrupted
+// remove has taken one out of their lists.
+func (d disarming) allListed(ctx context.Context) bool {
+	balancers := slices.DeleteFunc(slices.Clone(d.Remaining(d.Cluster.Spec.Hosts)), func(ih inventory.Host) bool {
+		return ih.Role == inventory.RoleWorker || !d.Cluster.RunsHAProxy(ih)
+	})
+	lacking, _ := d.Where(ctx, balancers, func(ctx context.Context, _ inventory.Host, h host.Host) (bool, error) { // the steps report a host that fails
+		view, err := balancer.APIServerBackend.ReadState(ctx, h)
+		unknown := func(ih inventory.Host) bool { _, known := view.Server(ih.Name); return !known }
+		return err == nil && slices.ContainsFunc(d.Cluster.ControlPlanes(), unknown), err
+	})
+	return len(lacking) == 0
 }
 
 func noAlarm(ctx context.Context, s *session.Session) (bool, error) {
