@@ -112,6 +112,8 @@ type Hooks struct {
 	MovesNetwork bool
 	// AddsIPv6 means that the hooks give the cluster the inventory's IPv6 networks. The caller has compared the settings.
 	AddsIPv6 bool
+	// EndsEndpoint is the inventory with the former endpoint, if the hooks take that out of restored data.
+	EndsEndpoint *inventory.Cluster
 	// Lacks lets a repair finish without the timers that this machine cannot set up.
 	Lacks autobackup.Lacks
 	// WrapInit, if set, adapts the phase that runs kubeadm init.

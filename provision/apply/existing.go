@@ -149,7 +149,7 @@ func checkExistingCluster(k *node.Kit, hooks Hooks) phase.Phase {
 			if err != nil {
 				return err
 			}
-			wanted, err := kubeadm.ClusterConfiguration(withEndpointOf(k.Cluster, []byte(cm.Data[layout.KubeadmConfigKey])), true)
+			wanted, err := kubeadm.ClusterConfiguration(withEndpointOf(cmp.Or(hooks.EndsEndpoint, k.Cluster), []byte(cm.Data[layout.KubeadmConfigKey])), true)
 			if err != nil {
 				return phase.Final(err)
 			}

@@ -101,8 +101,14 @@ func (m *move) begin() []phase.Stage {
 
 // finish runs on the inventory alone, so apply's steps take the old endpoint out of every file.
 func (m *move) finish() []phase.Stage {
+	first := []phase.Stage{m.record("record", state.EndpointFinishing)}
+	var both *inventory.Cluster
+	if m.change.Stage == state.EndpointFinishing { // a restore may have brought the old endpoint back, and the first run cannot be repeated
+		both, first = m.both, append(first, phase.One(repoint.Restored(m.Session)))
+	}
 	return apply.Stages(m.Kit, apply.Hooks{
-		BeforeBalancers: slices.Concat([]phase.Stage{m.record("record", state.EndpointFinishing)}, m.restarts, []phase.Stage{
+		EndsEndpoint: both,
+		BeforeBalancers: slices.Concat(first, m.restarts, []phase.Stage{
 			balancer.RetireFormer(m.Session, m.both),
 		}),
 		BeforeJoin: []phase.Stage{
