@@ -70,7 +70,7 @@ func Start(ctx context.Context, admin *rest.Config, version string, hosts []lab.
 func (k *Kubelets) Wait() { k.running.Wait() }
 
 func (k *Kubelets) runNode(ctx context.Context, h lab.LightHost) {
-	for !k.register(ctx, h) {
+	for !k.register(ctx, h) || !k.announceTunnel(ctx, h) {
 		if !phase.Pause(ctx, poll) {
 			return
 		}
@@ -91,7 +91,6 @@ func (k *Kubelets) register(ctx context.Context, h lab.LightHost) bool {
 	if _, err := os.Stat(filepath.Join(h.Root, kubehost.KubeletConf)); err != nil {
 		return false
 	}
-	tunnel := append(net.HardwareAddr{2, 0}, net.ParseIP(h.Address).To4()...) // the real nodes' flannel makes no route without it
 	room := corev1.ResourceList{"cpu": resource.MustParse("4"), "memory": resource.MustParse("8Gi"), "pods": resource.MustParse("110")}
 	_, err := k.client.CoreV1().Nodes().Create(ctx, &corev1.Node{
 		ObjectMeta: metav1.ObjectMeta{
@@ -100,8 +99,6 @@ func (k *Kubelets) register(ctx context.Context, h lab.LightHost) bool {
 			Annotations: map[string]string{
 				"flannel.alpha.coreos.com/kube-subnet-manager": "true",
 				"flannel.alpha.coreos.com/public-ip":           h.Address,
-				"flannel.alpha.coreos.com/backend-type":        "vxlan",
-				"flannel.alpha.coreos.com/backend-data":        fmt.Sprintf(`{"VNI":1,"VtepMAC":%q}`, tunnel),
 			},
 		},
 		Status: corev1.NodeStatus{
@@ -111,6 +108,19 @@ func (k *Kubelets) register(ctx context.Context, h lab.LightHost) bool {
 		},
 	}, metav1.CreateOptions{})
 	return err == nil || apierrors.IsAlreadyExists(err)
+}
+
+// announceTunnel does what flannel does once its Node has a subnet. Only then do the real nodes route to that.
+func (k *Kubelets) announceTunnel(ctx context.Context, h lab.LightHost) bool {
+	node, err := k.client.CoreV1().Nodes().Get(ctx, h.Name, metav1.GetOptions{})
+	if err != nil || node.Spec.PodCIDR == "" {
+		return false
+	}
+	tunnel := append(net.HardwareAddr{2, 0}, net.ParseIP(h.Address).To4()...)
+	node.Annotations["flannel.alpha.coreos.com/backend-type"] = "vxlan"
+	node.Annotations["flannel.alpha.coreos.com/backend-data"] = fmt.Sprintf(`{"VNI":1,"VtepMAC":%q}`, tunnel)
+	_, err = k.client.CoreV1().Nodes().Update(ctx, node, metav1.UpdateOptions{})
+	return err == nil
 }
 
 func (k *Kubelets) syncPod(ctx context.Context, pod *corev1.Pod) {
