@@ -3,6 +3,9 @@ package sim
 import (
 	"bytes"
 	"slices"
+
+	"github.com/ha-install/ha-install/provision/pki"
+	"github.com/ha-install/ha-install/templates"
 )
 
 // inspectSecrets is inspectCA for a world whose hosts miss rotations while they are off. Outside a rotation, a master
@@ -36,6 +39,18 @@ func (h *Host) standsAlone(path string, hadAnother bool) bool {
 		return other == h || other.off || other.owner() == nil || other.Files[path].Content == nil
 	})
 	same := func(other *Host) bool { return bytes.Equal(other.Files[path].Content, h.Files[path].Content) }
-	rotates := h.Files["/var/lib/ha-install/owed/ca-rotation.json"].Content != nil // a repair brings the last master to its next stage
+	record := h.Files["/var/lib/ha-install/owed/ca-rotation.json"].Content
+	if finishBrings(record, path, h.Files[path].Content) {
+		return false
+	}
+	rotates := record != nil // a repair brings the last master to its next stage
 	return (len(others) > 0 || hadAnother && h.owner() != nil && !rotates) && !slices.ContainsFunc(others, same)
+}
+
+// finishBrings reports whether an interrupted --finish has recorded exactly this file. A repair then completes that step.
+func finishBrings(record []byte, path string, content []byte) bool {
+	r, err := pki.DecodeRotation(record)
+	return err == nil && r.Finishing && slices.ContainsFunc(r.Next.Files(), func(f templates.File) bool {
+		return f.Path == path && bytes.Equal(f.Content, content)
+	})
 }

@@ -49,6 +49,26 @@ func TestASecondFaultMeetsAnOperation(t *testing.T) {
 			o.killAfter("recover --lost cp-2,cp-3 INVENTORY", "cp-4: exchange")
 			o.BreakKubelet("cp-4")
 		}},
+		{"etcd fills while the balancers lack a master that leaves", Layouts[6], func(_ *testing.T, o *Operator) {
+			o.AddMaster()
+			o.must("apply INVENTORY")
+			o.killAfter("remove INVENTORY cp-2", "cp-1: balancer")
+			o.mustFill()
+		}},
+		{"a restore with the old endpoint meets an interrupted finish", threeMasters, func(t *testing.T, o *Operator) {
+			backup, old := o.Backup(), o.Current()
+			o.toOtherVIP()
+			o.must("migrate endpoint INVENTORY")
+			o.killAfter("migrate endpoint --finish INVENTORY", "record")
+			if err := o.Run("ha-install restore INVENTORY --from "+backup, old, Kill{}); err != nil {
+				t.Fatal(err)
+			}
+		}},
+		{"a master joins after a finish that had only written its record", fourMasters, func(_ *testing.T, o *Operator) {
+			o.must(beginRotation)
+			o.killAfter(finishRotation, "cp-1: record")
+			o.Reinstall("cp-3")
+		}},
 		{"a refused upgrade leaves the backup of an interrupted one", threeMasters, func(_ *testing.T, o *Operator) {
 			o.toWantedVersion()
 			o.killAfter("upgrade INVENTORY", "backup")
