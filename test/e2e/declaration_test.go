@@ -77,12 +77,14 @@ func noticedAndRepaired(t *testing.T, path, host, about string, stopsReboot bool
 	if line := cmp.Or(here, m[1]); line != "" {
 		ha(t, strings.Fields(strings.Replace(line, "INVENTORY", path, 1))[1:]...).want(t, 0)
 	}
+	const slowProbe = "no answer in time over our own connection" // while a restarted kubelet keeps the shared cores busy
 	warnings, passed = warningsAbout(t, path, host)
 	// apply restarts no API server for a file that is back, so that warning stays until the reboot.
-	if warnings = slices.DeleteFunc(warnings, func(w string) bool { return strings.Contains(w, "kube-apiserver has not read") }); len(warnings) > 0 {
+	warnings = slices.DeleteFunc(warnings, func(w string) bool { return strings.Contains(w, "kube-apiserver has not read") })
+	if slices.ContainsFunc(warnings, func(w string) bool { return !strings.Contains(w, slowProbe) }) {
 		t.Fatalf("after the command: %q", warnings)
-	} else if !passed {
-		awaitVerdict(t, path, time.Minute, "PASS after the command", passes)
+	} else if !passed || len(warnings) > 0 {
+		awaitVerdict(t, path, time.Minute, "PASS after the command", func(r result) bool { return passes(r) && !strings.Contains(r.stdout, slowProbe) })
 	}
 }
 
