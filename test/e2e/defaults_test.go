@@ -56,7 +56,7 @@ func shippedDefaults(t *testing.T) {
 	}
 }
 
-// awaitEmulatedFaultless is awaitFaultless for a cluster whose only master is emulated.
+// awaitEmulatedFaultless is awaitFaultless for a cluster with emulated nodes and one master.
 func awaitEmulatedFaultless(t *testing.T, path string) {
 	for tries := 1; ; tries++ {
 		time.Sleep(emulatedStatusPause)

@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/ha-install/ha-install/provision/reboot"
 	"github.com/ha-install/ha-install/templates/fields"
@@ -32,7 +31,7 @@ sh -c 'until [ -e ` + reboot.ImminentFile + ` ]; do sleep 2; done; sleep 20; tou
 func workerWithLogind(t *testing.T) {
 	hosts := besideMachine(t, plainMachine, "cp-1")
 	path := writeInventory(t, hosts, func(d document) { fromBundle(theLab.Bundle(lab.DefaultVersion))(d); withLongShutdown(d) })
-	shell(t, plainMachine, swapOff+"\n"+limitLogind)
+	shell(t, plainMachine, swapOff+"\n"+thriftyServices+"\n"+limitLogind)
 	installWith(t, path)
 	if held := shell(t, plainMachine, "systemd-inhibit --list --no-legend --no-pager"); !strings.Contains(held, "kubelet") {
 		t.Fatalf("the kubelet does not delay a shutdown: %q", held)
@@ -53,7 +52,7 @@ func workerWithLogind(t *testing.T) {
 	shown(t, 0, "start", path)
 
 	shell(t, plainMachine, "ls /root/installed")
-	awaitVerdict(t, path, 2*time.Minute, "PASS", passes)
+	awaitEmulatedFaultless(t, path)
 	kubectl(t, "wait", "--for=condition=Ready", "--timeout=55s", "pod/lone")
 	wantText(t, "the pods, of which none may have failed or been replaced", podsThere(), before)
 }
