@@ -34,6 +34,8 @@ type conn struct {
 	mu      sync.Mutex
 	first   net.Conn // until gRPC takes it
 	dialErr error    // of the last reconnect
+	holders int      // long calls that Close must not cut
+	closing bool
 }
 
 // connect dials first and hands the TCP connection to a new client. That saves creating a
@@ -111,8 +113,32 @@ func (c *conn) closeFirst() {
 	}
 }
 
-// Close ends the connection.
+// hold keeps the connection open for a long call, until the function that it returns is called. A probe that
+// gets no answer from the busy member meanwhile would close it.
+func (c *conn) hold() (release func()) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.holders++
+	return sync.OnceFunc(func() {
+		c.mu.Lock()
+		c.holders--
+		closing := c.closing
+		c.mu.Unlock()
+		if closing {
+			c.Close()
+		}
+	})
+}
+
+// Close ends the connection, as soon as nobody holds it.
 func (c *conn) Close() {
+	c.mu.Lock()
+	c.closing = true
+	held := c.holders > 0
+	c.mu.Unlock()
+	if held {
+		return
+	}
 	c.closeFirst()
 	c.Client.Close()
 }

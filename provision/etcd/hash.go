@@ -129,6 +129,8 @@ func (c *conn) hash(ctx context.Context, on Target, rev, size int64, o Options) 
 	if err := on.preload(ctx, size); err != nil && hasClients && size > SmallDatabase {
 		return nil, fmt.Errorf("reading its database ahead of the hash: %w", err)
 	}
+	release := c.hold()
+	defer release()
 	r, err := c.maint.HashKV(ctx, "", rev)
 	if err == nil {
 		return &quorum.Hash{Revision: rev, CompactRevision: r.CompactRevision, Sum: r.Hash}, nil

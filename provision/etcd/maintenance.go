@@ -71,6 +71,8 @@ func (m *Members) maintain(ctx context.Context, t Target, what string, do func(c
 	if a.conn == nil {
 		return fmt.Errorf("%s: %s: etcd: %s", t.Name, what, a.attempt.Err)
 	}
+	release := a.conn.hold()
+	defer release()
 	ctx, cancel := phase.WithStallTimeout(ctx, maintenancePatience, timing.CallTrips)
 	defer cancel()
 	err := m.mayAct(ctx)

@@ -62,6 +62,7 @@ func (m *Members) Snapshot(ctx context.Context, host string) (*SnapshotStream, e
 		Leader: status.Leader == status.MemberID, Version: status.Version,
 	}
 	s.ctx, s.cancel = context.WithCancelCause(ctx)
+	context.AfterFunc(s.ctx, c.hold())
 	s.idle = time.AfterFunc(snapshotIdle, func() { s.cancel(fmt.Errorf("no data received for %s", snapshotIdle)) })
 	r, err := c.maint.SnapshotWithVersion(s.ctx)
 	if err != nil {

@@ -179,6 +179,37 @@ func TestSnapshotOfARealMember(t *testing.T) {
 	snapshotOf(t, m, "cp-1", io.Discard)
 }
 
+// A probe drops the connection to a member that does not answer, as Forget does.
+func TestLongCallsOutliveADroppedConnection(t *testing.T) {
+	t.Parallel()
+	c := Start(t, 1)
+	m := c.Connect()
+	c.Ready(m)
+	c.put(t, "/registry/a", strings.Repeat("b", 1<<20))
+	drop := func() {
+		time.Sleep(time.Second) // the call is under way by then, or else the test proves less
+		m.Forget("cp-1")
+		time.Sleep(200 * time.Millisecond)
+	}
+
+	release, ended := c.Member("cp-1").Prolong(), make(chan error, 1)
+	go func() { ended <- m.Defragment(bg, "cp-1") }()
+	drop()
+	if err := errors.Join(release(), <-ended); err != nil {
+		t.Errorf("the defragmentation: %v", err)
+	}
+
+	s, err := m.Snapshot(bg, "cp-1")
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer s.Close()
+	drop()
+	if _, err := etcd.VerifySnapshot(s); err != nil {
+		t.Errorf("the snapshot: %v", err)
+	}
+}
+
 // snapshotOf takes one from a member, and checks it.
 func snapshotOf(t *testing.T, m *etcd.Members, host string, w io.Writer) etcd.SnapshotInfo {
 	t.Helper()
