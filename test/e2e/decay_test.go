@@ -147,7 +147,7 @@ var liveDamages = map[string]struct{ script, says string }{
 	"unreserved":                        {"rm -r " + leaseDir, "no longer reserved"},
 	"cni0":                              {"ip link delete cni0", "the bridge cni0"},
 	"flannel.1":                         {"ip link set flannel.1 down", "flannel.1 is down"},
-	"cilium_host":                       {"ip link set cilium_host down", "cilium_host is down"},
+	"cilium_host":                       {"ip link set cilium_host down", "cilium_host is down|lost the routes"}, // the agent may raise it first
 	"cilium_vxlan":                      {"ip link set cilium_vxlan down", "cilium_vxlan is down"},
 	"other nodes":                       {deleteRoutes, "lost the routes"},
 	"veth":                              {deletePortLink, "lost their network links: default/port-"},

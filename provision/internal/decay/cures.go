@@ -69,6 +69,9 @@ func (r repair) explainCure(g declared.LiveGap) phase.Change {
 	case declared.EvictPods:
 		return phase.Change{Kind: phase.ChangeObject, Name: "pods", Text: "these have no link, and are evicted as budgets allow: " + podNames(g.Sandboxes)}
 	}
+	if g.Kind == declared.RouteKind { // Cilium brings them back node by node, so their names would make the plan stale
+		g.Text = "it has lost routes to the pods on other nodes"
+	}
 	return phase.Change{Kind: phase.ChangeRestart, Name: daemonOf(r.Cluster, g.Owner).title, Text: g.Text}
 }
 
