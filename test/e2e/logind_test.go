@@ -46,7 +46,8 @@ func workerWithLogind(t *testing.T) {
 	before := podsThere()
 	shell(t, plainMachine, installLikeApt)
 
-	wantSaid(t, shown(t, 0, "shutdown", "--confirm", clusterName, "--backup-directory", t.TempDir(), path), plainMachine+" powers off only when this has ended", "APT")
+	said := shown(t, 0, "shutdown", "--confirm", clusterName, "--backup-directory", t.TempDir(), path)
+	wantSaid(t, said, plainMachine+" powers off only when this has ended", "APT")
 	awaitPowerOff(t, hosts)
 	together(t, hosts, theLab.PowerOn)
 	shown(t, 0, "start", path)
