@@ -290,6 +290,9 @@ func (s *etcdServer) Status(ctx context.Context, _ *pb.StatusRequest) (r *pb.Sta
 			RaftTerm: head.RaftTerm, RaftIndex: 100, RaftAppliedIndex: 100, IsLearner: m.learner}
 		if l := s.h.leader(); l != nil {
 			r.Leader = l.id
+		} else { // nobody can send it the writes that it has missed
+			r.RaftIndex -= uint64(min(len(s.h.missed), 99))
+			r.RaftAppliedIndex = r.RaftIndex
 		}
 		return nil
 	})
