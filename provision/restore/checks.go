@@ -132,11 +132,11 @@ func checkRestoreSpace(name string, source etcddata.Source, m state.Master, toke
 	return nil
 }
 
-// hadCA reports whether a master's cluster has or had a CA set. Any master with the same set may
-// know of the rotation.
+// hadCA reports whether a master's cluster has or had a CA set. Any master that has or had the same set
+// may know of the rotation.
 func hadCA(seen map[string]state.Master, m state.Marker, fingerprint string) bool {
 	for _, other := range seen {
-		if other.Marker.CASHA256 == m.CASHA256 && slices.Contains(other.Marker.CAs(), fingerprint) {
+		if sets := other.Marker.CAs(); slices.Contains(sets, m.CASHA256) && slices.Contains(sets, fingerprint) {
 			return true
 		}
 	}

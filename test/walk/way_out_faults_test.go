@@ -1,6 +1,9 @@
 package walk
 
 import (
+	"fmt"
+	"maps"
+	"slices"
 	"strings"
 	"testing"
 
@@ -183,6 +186,38 @@ func missesEndpoint(name string, which int) func(*testing.T, *Operator) {
 	}
 }
 
+// cp-2 gets its disk from between the two runs. A master that has joined since has no certificate that it accepts.
+func TestAMasterMissesTheEndOfARotationAmongFaults(t *testing.T) {
+	t.Parallel()
+	next := map[string]func(*testing.T, *Operator){
+		"status": func(t *testing.T, o *Operator) {
+			if st := o.Status(o.Current()); len(st.Unfinished) != 1 || st.Unfinished[0].Command != "ha-install "+finishRotation {
+				t.Errorf("status: %+v", st.Unfinished)
+			}
+		},
+		"a lost master":  func(_ *testing.T, o *Operator) { o.PowerOff("cp-1") },
+		"all hosts move": func(_ *testing.T, o *Operator) { o.relocate(); o.must(moveHosts) },
+		"a restore":      func(_ *testing.T, o *Operator) { o.must("restore INVENTORY --from " + o.Backup()) },
+	}
+	var rows []sequence
+	for _, name := range slices.Sorted(maps.Keys(next)) {
+		for _, joined := range []bool{false, true} {
+			rows = append(rows, sequence{fmt.Sprintf("%s, joined %t", name, joined), threeMasters, func(t *testing.T, o *Operator) {
+				o.must(beginRotation)
+				during := o.World.CopyDisks()
+				o.must(finishRotation)
+				if joined {
+					o.Reinstall("cp-3")
+					o.must("replace INVENTORY cp-3")
+				}
+				o.RevertDisk("cp-2", during)
+				next[name](t, o)
+			}})
+		}
+	}
+	takeAll(t, rows)
+}
+
 func TestAHostReturnsToAnOlderDisk(t *testing.T) {
 	t.Parallel()
 	missesKey := func(verb string) func(*testing.T, *Operator) {
@@ -197,14 +232,6 @@ func TestAHostReturnsToAnOlderDisk(t *testing.T) {
 		}
 	}
 	takeAll(t, []sequence{
-		{"from a rotation of the CAs, and all hosts move", threeMasters, func(_ *testing.T, o *Operator) {
-			o.must(beginRotation)
-			during := o.World.CopyDisks()
-			o.must(finishRotation)
-			o.RevertDisk("cp-2", during)
-			o.relocate()
-			o.must(moveHosts)
-		}},
 		{"from before a rotation of the CAs", threeMasters, func(_ *testing.T, o *Operator) {
 			before := o.World.CopyDisks()
 			o.must(beginRotation, finishRotation)

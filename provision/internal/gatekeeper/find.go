@@ -172,21 +172,35 @@ func (f *finder) restore() {
 	})
 }
 
-// rotation ignores the record on a master that was off while its rotation finished. Resuming that
-// could bring back CAs that have been replaced since.
-func (f *finder) rotation() {
+// currentRotation ignores a record whose CAs have been replaced since, because resuming it would bring them back.
+// A master that has missed the second run still trusts the old CAs, so that run counts as interrupted.
+func (f *finder) currentRotation() (current *pki.Rotation, record []byte) {
+	var missed *master
 	for _, m := range f.masters {
 		r := m.is.rotation
-		if r == nil || f.Rotation != nil && f.Rotation.Finishing {
+		if r == nil || current != nil && current.Finishing {
 			continue
 		}
 		next := r.Next.Fingerprint()
-		over := f.where(func(h Host) bool {
-			return slices.Contains(strings.Fields(h.Marker.FormerCAs), next) || !r.Finishing && h.Marker.CASHA256 == next
-		})
-		if len(over) == 0 {
-			f.Rotation, f.Records[layout.RotationFile] = r, m.is.files[layout.RotationFile]
+		replaced := f.where(func(h Host) bool { return slices.Contains(strings.Fields(h.Marker.FormerCAs), next) })
+		finished := f.where(func(h Host) bool { return !r.Finishing && h.Marker.CASHA256 == next })
+		if len(replaced)+len(finished) == 0 {
+			current, record = r, m.is.files[layout.RotationFile]
+		} else if len(replaced) == 0 {
+			missed = &m
 		}
+	}
+	if current != nil || missed == nil {
+		return current, record
+	}
+	finishing := *missed.is.rotation
+	finishing.Finishing = true
+	return &finishing, missed.is.files[layout.RotationFile]
+}
+
+func (f *finder) rotation() {
+	if r, record := f.currentRotation(); r != nil {
+		f.Rotation, f.Records[layout.RotationFile] = r, record
 	}
 	const begin, finish = "ha-install certs rotate-ca INVENTORY", "ha-install certs rotate-ca --finish INVENTORY"
 	refusal := failure.ConflictError{
@@ -215,9 +229,9 @@ func (f *finder) rotation() {
 	}
 }
 
-// missedRotation finds none while a rotation is finishing, because that changes the markers one by one.
+// missedRotation finds none while a record says that a rotation is finishing, because that changes the markers one by one.
 func (f *finder) missedRotation() {
-	if f.Has(CAFinish) {
+	if f.Has(CAFinish) && len(f.where(func(h Host) bool { return h.rotation != nil && h.rotation.Finishing })) > 0 {
 		return
 	}
 	f.MissedRotation = f.where(func(h Host) bool {
