@@ -248,6 +248,12 @@ func TestAHostReturnsToAnOlderDisk(t *testing.T) {
 		}},
 		{"of a worker, from before a new VIP", threeMasters, missesEndpoint("w-1", 2)},
 		{"of a master, from before a new VIP", threeMasters, missesEndpoint("cp-2", 2)},
+		{"from before a new local port, whose second run was interrupted", Layouts[6], func(_ *testing.T, o *Operator) {
+			before := o.World.CopyDisks()
+			o.Make(Move{What: "endpoint", Which: 4})
+			o.killAfter("migrate endpoint --finish INVENTORY", "cp-3: record")
+			o.RevertDisk("cp-2", before)
+		}},
 		{"from before a new local port", Layouts[6], missesEndpoint("cp-2", 4)},
 		{"from before the masters held the VIP", Layouts[6], missesEndpoint("cp-2", 1)},
 		{"from before IPv6", threeMasters, func(_ *testing.T, o *Operator) {

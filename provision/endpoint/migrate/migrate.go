@@ -106,16 +106,20 @@ func (m *move) finish() []phase.Stage {
 	if m.change.Stage == state.EndpointFinishing { // a restore may have brought the old endpoint back, and the first run cannot be repeated
 		both, first = m.both, append(first, phase.One(repoint.Restored(m.Session)))
 	}
+	var behind []phase.Stage
+	if len(m.kubeconfigs) > 0 { // so may an older disk
+		first, behind = append(first, m.certificates(kubeadm.EndpointNames(m.Cluster), nil)), m.moveNodes()
+	}
 	return apply.Stages(m.Kit, apply.Hooks{
 		EndsEndpoint: both,
 		BeforeBalancers: slices.Concat(first, m.restarts, []phase.Stage{
 			balancer.RetireFormer(m.Session, m.both),
 		}),
-		BeforeJoin: []phase.Stage{
+		BeforeJoin: append(behind,
 			m.certificates(nil, kubeadm.EndpointNames(m.both.Former())),
 			phase.One(repoint.ConfigMaps(m.Session, m.change.From.Endpoint.Address())),
 			phase.InParallel(m.Cluster.ControlPlanes(), m.documents),
-		},
+		),
 		Last: []phase.Stage{
 			phase.InSequence(m.Cluster.ControlPlanes(), m.tidy),
 			phase.One(m.advise(m.lastSteps)),
