@@ -30,7 +30,7 @@ func (w *World) Revert(name string, to *Disks) {
 	boots, lost, damaged := h.boots, h.Lost, h.damaged
 	peers, server := h.Files[keepalivedConfig].sum(), h.kubeletServer()
 	h.take(to.state.hosts[name])
-	if older := h.Files[keepalivedConfig].sum(); older != peers {
+	if older := h.Files[keepalivedConfig].sum(); older != peers || h.lacksRunningVIP() {
 		w.olderPeers = append(w.olderPeers, name+" "+older)
 	}
 	if older := h.kubeletServer(); older != server {
@@ -74,6 +74,14 @@ func (e etcdState) replaced(token string) bool {
 }
 
 const keepalivedConfig = "/etc/keepalived/keepalived.conf"
+
+// lacksRunningVIP reports whether another host's keepalived advertises a VIP that this host's settings lack.
+func (h *Host) lacksRunningVIP() bool {
+	return slices.ContainsFunc(h.w.sorted(), func(other *Host) bool {
+		lacks := func(vip string) bool { return !strings.Contains(string(h.Files[keepalivedConfig].Content), vip) }
+		return other != h && other.keepalived() && slices.ContainsFunc(other.Units["keepalived.service"].addresses, lacks)
+	})
+}
 
 // runsOlderPeers reports whether the host's keepalived runs with the settings that Revert has brought back.
 func (h *Host) runsOlderPeers() bool {

@@ -42,6 +42,7 @@ func (w *World) Write() (name string) {
 	}
 	w.leader() // elections are lazy, and the kubelets report after them
 	w.reconcile()
+	w.followIPv6("a write") // a kubelet that has started since the last change needs no command to run its pods
 	defer w.catchUp()
 	if len(w.etcd.space.full) == 0 {
 		for _, m := range w.overQuota() { // it has missed the defragmentation
