@@ -72,13 +72,19 @@ func newInPlace(ctx context.Context, s *session.Session, o Options) (*InPlace, e
 	}, nil
 }
 
+// refuseWithoutMasters names the lost hosts, because reset needs all that are listed.
+func (r *InPlace) refuseWithoutMasters() error {
+	run := "ha-install reset INVENTORY, which moves aside what is left; then ha-install restore INVENTORY --from BACKUP, which installs the hosts"
+	if len(r.Lost) > 0 {
+		run = fmt.Sprintf("delete %s from the inventory, and run %s", strings.Join(r.Lost, ", "), run)
+	}
+	return &failure.ConflictError{What: "no master that answers has the files of a control plane", Why: "etcd cannot be rebuilt without them", Run: run}
+}
+
 // Begin inspects the masters and rejects an impossible restore before anything stops.
 func (r *InPlace) Begin(ctx context.Context) (err error) {
 	if len(r.Cluster.ControlPlanes()) == 0 {
-		return &failure.ConflictError{
-			What: "no master that answers has the files of a control plane", Why: "etcd cannot be rebuilt without them",
-			Run: "ha-install reset INVENTORY, which moves aside what is left; then ha-install restore INVENTORY --from BACKUP, which installs the hosts",
-		}
+		return r.refuseWithoutMasters()
 	}
 	if err := r.RequireTunnels(ctx, r.Cluster.ControlPlanes()); err != nil {
 		return err

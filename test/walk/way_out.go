@@ -127,6 +127,9 @@ func (o *Operator) follow(line string) string {
 	if strings.Contains(run, "; --way survivor rebuilds") && !strings.Contains(line, "--way") {
 		return line + " --way survivor"
 	}
+	if names := toUnlist.FindStringSubmatch(run); names != nil && rebuilds && strings.HasPrefix(run, names[0]) {
+		o.Drop(strings.Split(names[1], ", ")...)
+	}
 	if flag := moreFlags.FindStringSubmatch(run); flag != nil && rebuilds {
 		return line + " " + flag[1]
 	}

@@ -32,6 +32,15 @@ func (o *Operator) mustDamage(name, kind, item string) {
 func TestASecondFaultMeetsAnOperation(t *testing.T) {
 	t.Parallel()
 	takeAll(t, []sequence{
+		{"a master dies while it joins, and the others are reset", threeMasters, func(_ *testing.T, o *Operator) {
+			old := o.Current()
+			name := o.AddMaster()
+			o.killAfter("apply INVENTORY", name+": certificates")
+			o.PowerOff(name)
+			if err := o.Run("ha-install reset INVENTORY", old, Kill{}); err != nil {
+				o.t.Fatal(err)
+			}
+		}},
 		{"the survivor dies with the only backup of its snapshot", threeMasters, func(_ *testing.T, o *Operator) {
 			o.Backup()
 			o.relocate()
