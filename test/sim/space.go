@@ -180,9 +180,10 @@ func (s *etcdServer) judgeDefragmentation(m *member) {
 		w.accuse("%s was defragmented while it led", m.name)
 	}
 	local := s.h.active(haproxyUnit) && !s.h.keepalived() // such balancers are never drained
+	onMasters := slices.ContainsFunc(up, func(m *member) bool { return w.at(m).Files[haproxyConfig].Content != nil })
 	sick := slices.ContainsFunc(up, func(m *member) bool {
 		h := w.at(m)
-		return !h.apiUp() || h.Files[haproxyConfig].Content != nil && !h.active(haproxyUnit)
+		return !h.apiUp() || onMasters && !h.active(haproxyUnit)
 	})
 	alone := (voters < 3 || sick) && len(w.etcd.space.full) > 0 // no drain could succeed, and no API server takes writes
 	if s.h.apiUp() && !w.out(m.name) && !local && !alone && slices.ContainsFunc(w.sorted(), func(h *Host) bool { return h.active(haproxyUnit) }) {

@@ -35,8 +35,8 @@ type dice struct {
 }
 
 // Draw returns the walk of a seed, without the named moves. Every other walk begins with a trouble that meets an
-// operation. More often than chance would, it follows a first run with its --finish, a kill with a death, and
-// a finished migration with a command that has the inventory from before.
+// operation. More often than chance would, it follows a first run with its --finish, a kill with a death, a join
+// with a removal, and a finished migration with a command that has the inventory from before.
 func Draw(seed uint64, length int, without ...string) Walk {
 	d := dice{rand.New(rand.NewPCG(seed, 76)), without}
 	var urn []string
@@ -96,6 +96,8 @@ func (d dice) after(last Move, urn []string) Move {
 		m.What = last.What + " finish"
 	} else if last.What == "fill" && d.IntN(3) == 0 {
 		m.What = "disarm"
+	} else if last.What == "join" && last.undisturbed() && !slices.Contains(d.without, "remove") && d.IntN(3) > 0 { // most layouts can spare no master
+		m.What = "remove"
 	} else if last.Kill > 0 && d.IntN(3) == 0 {
 		m = d.pick("die", "die", "reinstall", "reinstall", "other dies", "kubelet", "fill")
 	}
