@@ -47,8 +47,14 @@ func controlCilium(api *kubeapi.Server) {
 	}
 }
 
-// RunFlannel gives each Node its pod of flannel, which only migrate network looks at.
+// RunFlannel gives each Node its pod of flannel, which only migrate network looks at. Later Nodes get theirs by
+// themselves, so it does nothing in a cluster that has such pods.
 func (w *World) RunFlannel() {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	if w.runsFlannel() {
+		return
+	}
 	for _, h := range w.sorted() {
 		h.startFlannel()
 	}

@@ -173,6 +173,9 @@ func (o *Operator) run(line string, file *inventory.Cluster, kill Kill) error {
 	o.steps = append(o.steps, Step{Line: line, File: file})
 	err = o.execute(c, line, file, kill)
 	w.CatchUp()
+	if c.verb == "apply" && err == nil && file.Spec.Network.CNI.Plugin == inventory.CNIFlannel && !file.IsAdopted() { // after a reset, the cluster is new
+		w.RunFlannel()
+	}
 	step := &o.steps[len(o.steps)-1]
 	step.Killed, step.Failed = errors.Is(err, ErrKilled), err != nil
 	outcome := "ok"
