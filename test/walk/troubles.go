@@ -13,6 +13,7 @@ import (
 	"github.com/ha-install/ha-install/provision/certs"
 	"github.com/ha-install/ha-install/provision/kube"
 	"github.com/ha-install/ha-install/provision/kubehost"
+	"github.com/ha-install/ha-install/provision/layout"
 	"github.com/ha-install/ha-install/provision/status"
 	"github.com/ha-install/ha-install/test/sim"
 )
@@ -44,12 +45,14 @@ type lostFile struct {
 	sim.File
 }
 
-// mendByHand stands for that work, which the simulator cannot run. It leaves hosts alone that are no nodes any more.
+// mendByHand stands for that work, which the simulator cannot run. A host that is no node any more only gets its owner's software.
 func (o *Operator) mendByHand() {
 	o.pause()
 	for _, lost := range o.byHand {
 		files := o.World.Host(lost.host).Files
-		if files[lost.path].Content == nil && files[kubehost.PKIDir+"/ca.crt"].Content != nil {
+		_, adopted := files[layout.AdoptedFile]
+		ownersSoftware := adopted && !strings.HasPrefix(lost.path, "/etc/kubernetes/") && !strings.HasPrefix(lost.path, "/var/lib/kubelet/")
+		if files[lost.path].Content == nil && (ownersSoftware || files[kubehost.PKIDir+"/ca.crt"].Content != nil) {
 			o.note("# %s gets %s back by hand", lost.host, lost.path)
 			before := lost.Content
 			if ih, listed := o.Current().HostByName(lost.host); listed && o.hasMovedFiles(ih) { // as kubeadm would write it now
