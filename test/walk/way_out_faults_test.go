@@ -263,6 +263,12 @@ func TestAHostReturnsToAnOlderDisk(t *testing.T) {
 			o.killAfter("migrate endpoint --finish INVENTORY", "cp-3: record")
 			o.RevertDisk("cp-2", before)
 		}},
+		{"from before the masters held the VIP, and another master is replaced", Layouts[6], func(_ *testing.T, o *Operator) {
+			before := o.World.CopyDisks()
+			o.Make(Move{What: "endpoint", Which: 1})
+			o.RevertDisk("cp-2", before)
+			o.PowerOff("cp-1")
+		}},
 		{"from before a new local port", Layouts[6], missesEndpoint("cp-2", 4)},
 		{"from before the masters held the VIP", Layouts[6], missesEndpoint("cp-2", 1)},
 		{"from before IPv6", threeMasters, func(_ *testing.T, o *Operator) {

@@ -49,6 +49,9 @@ func (c *diagnosis) away(roles ...inventory.Role) (names []string) {
 // withoutLostHosts returns the hosts to delete from the inventory, and the command to run then.
 func (d hostDiagnosis) withoutLostHosts() (unlist []string, command advice.Command) {
 	masters, workers, balancers := d.away(inventory.RoleControlPlane), d.away(inventory.RoleWorker), d.away(inventory.RoleLoadBalancer)
+	if gone := d.takenOut(masters); len(gone) == len(masters) { // as with balancers, only the inventory still has them
+		masters, balancers = nil, append(gone, balancers...)
+	}
 	emptied := slices.DeleteFunc(d.withoutData(), func(name string) bool { m, _ := d.st.Member(name); return m.ID == 0 })
 	restores := d.st.Found.Has(gatekeeper.Restore)
 	switch {
@@ -70,6 +73,19 @@ func (d hostDiagnosis) withoutLostHosts() (unlist []string, command advice.Comma
 		return balancers, remedy.Status
 	}
 	return balancers, remedy.Apply
+}
+
+// takenOut returns those of the masters that a cluster with enough others has neither as a member nor as a Node.
+// Another replace would only add a master.
+func (d hostDiagnosis) takenOut(masters []string) (gone []string) {
+	const enough = 3
+	for _, h := range d.st.Hosts {
+		m, _ := d.st.Member(h.Name)
+		if slices.Contains(masters, h.Name) && m.ID == 0 && h.Node == facts.NodeMissing && d.st.Quorum.Healthy >= enough && !d.st.Found.Has(gatekeeper.Restore) {
+			gone = append(gone, h.Name)
+		}
+	}
+	return gone
 }
 
 // hasRoomFor reports whether an inventory may list that many new masters beside the present ones.
