@@ -50,8 +50,9 @@ func (d disarming) stages(ctx context.Context) ([]phase.Stage, error) {
 	if err := requireNoAlarms("disarm", v, quorum.KindCorrupt); err != nil {
 		return nil, err
 	}
-	works := !d.absent.members && d.allServe(ctx)
-	d.spares = works && len(d.Cluster.ControlPlanes()) >= controlplane.MinMastersToHarden && d.allListed(ctx)
+	listed, unread := d.allListed(ctx)
+	works := !d.absent.members && unread == nil && d.allServe(ctx)
+	d.spares = works && listed && len(d.Cluster.ControlPlanes()) >= controlplane.MinMastersToHarden
 	stages := []phase.Stage{phase.One(d.compact())}
 	if works {
 		stages = append(stages, phase.One(balancer.ReadmitAll(d.Session)))
@@ -73,17 +74,17 @@ func (d disarming) allServe(ctx context.Context) bool {
 }
 
 // allListed reports whether the balancers know each master, without which none can be drained. An interrupted
-// remove has taken one out of their lists.
-func (d disarming) allListed(ctx context.Context) bool {
+// remove has taken one out of their lists, and after an interrupted migrate endpoint some have no list yet.
+func (d disarming) allListed(ctx context.Context) (bool, error) {
 	balancers := slices.DeleteFunc(slices.Clone(d.Remaining(d.Cluster.Spec.Hosts)), func(ih inventory.Host) bool {
 		return ih.Role == inventory.RoleWorker || !d.Cluster.RunsHAProxy(ih)
 	})
-	lacking, _ := d.Where(ctx, balancers, func(ctx context.Context, _ inventory.Host, h host.Host) (bool, error) { // the steps report a host that fails
+	lacking, err := d.Where(ctx, balancers, func(ctx context.Context, _ inventory.Host, h host.Host) (bool, error) {
 		view, err := balancer.APIServerBackend.ReadState(ctx, h)
 		unknown := func(ih inventory.Host) bool { _, known := view.Server(ih.Name); return !known }
 		return err == nil && slices.ContainsFunc(d.Cluster.ControlPlanes(), unknown), err
 	})
-	return len(lacking) == 0
+	return len(lacking) == 0, err
 }
 
 func noAlarm(ctx context.Context, s *session.Session) (bool, error) {

@@ -47,6 +47,12 @@ func TestAFullEtcdThatLacksAMember(t *testing.T) {
 			o.runOnHost("cp-2", "systemctl stop haproxy")
 			o.must(disarm)
 		}},
+		{"or only the balancers' lists, on the way to a VIP on the masters", threeMasters, func(_ *testing.T, o *Operator) {
+			o.toVIPOnMasters()
+			o.killAfter("migrate endpoint INVENTORY", "lb-1: introduce")
+			o.mustFill()
+			o.must(disarm)
+		}},
 		{"after its removal", threeMasters, func(_ *testing.T, o *Operator) {
 			o.must("remove --force INVENTORY cp-3")
 			o.FillEtcd()
