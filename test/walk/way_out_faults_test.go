@@ -246,6 +246,12 @@ func TestAHostReturnsToAnOlderDisk(t *testing.T) {
 			o.must(beginRotation, finishRotation)
 			o.RevertDisk("cp-2", before)
 		}},
+		{"from before a rotation of the CAs, and its certificates are renewed", threeMasters, func(_ *testing.T, o *Operator) {
+			before := o.World.CopyDisks()
+			o.must(beginRotation, finishRotation)
+			o.RevertDisk("cp-2", before)
+			o.fails("certs renew --all INVENTORY")
+		}},
 		{"from before a new key for Secrets", threeMasters, missesKey("certs rotate-encryption-key")},
 		{"from before a new key for tokens", threeMasters, missesKey("certs rotate-service-account-key")},
 		{"from before a move, whose rebuild loses another master", threeMasters, func(_ *testing.T, o *Operator) {

@@ -70,6 +70,10 @@ func (d hostDiagnosis) causes() []remedy.Cause {
 	if d.h.ForbidsTunnels() {
 		return []remedy.Cause{d.tunnelsForbidden()}
 	}
+	if m, _ := d.st.Member(d.h.Name); slices.Contains(d.st.Found.MissedRotation, d.h.Name) && m.State == quorum.MemberDead && d.st.Quorum.State.HasQuorum() {
+		lost := slices.Compact(slices.Sorted(slices.Values(append(d.withoutData(), d.h.Name))))
+		return []remedy.Cause{d.cause(string(diagnose.CertificateForeign), "it has CAs that the cluster has replaced").FixedBy(advice.Replace(lost...))}
+	}
 	var sure, vague []remedy.Cause
 	for _, cause := range slices.Concat(d.damageCauses(), d.certificateCauses(), d.strayCauses(), d.componentCauses(), d.diskCauses(), d.clockCauses(), d.decayCauses()) {
 		if cause.Vague {
