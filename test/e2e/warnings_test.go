@@ -38,10 +38,15 @@ func aStalledDisk(t *testing.T) {
 }
 
 func swapAtTheNextBoot(t *testing.T) {
-	path := writeInventory(t, nil, nil)
+	path := writeInventory(t, nil, func(d document) { // the lab's own inventory allows swap
+		delete(d.spec()["kubeadm"].(map[string]any)["kubeletConfiguration"].(map[string]any), "failSwapOn")
+	})
 	shell(t, "w-1", "echo '/swap.img none swap sw 0 0' >>/etc/fstab")
 	t.Cleanup(func() { shell(t, "w-1", `sed -i '/^.swap.img /d' /etc/fstab; systemctl unmask swap.target`) })
 	printed := regexp.MustCompile(`w-1: swap comes on at the next boot .*as root: (.*)`)
+	if r := ha(t, "status", writeInventory(t, nil, nil)); printed.MatchString(r.stdout) {
+		t.Errorf("status warns of swap that the inventory allows:\n%s", r.stdout)
+	}
 	r := ha(t, "status", path)
 	m := printed.FindStringSubmatch(r.stdout)
 	if m == nil {
