@@ -68,7 +68,8 @@ func newRecover() *cobra.Command {
 	}
 	c.Flags().StringVar(&way, "way", "", "override the automatic choice: "+strings.Join(names, ", "))
 	_ = c.RegisterFlagCompletionFunc("way", cobra.FixedCompletions(names, cobra.ShellCompDirectiveNoFileComp)) // cannot fail: the flag exists
-	cli.LostFlag(c, &flags.lost, "unreachable masters and balancers that you confirm are off and will stay off", inventory.RoleControlPlane, inventory.RoleLoadBalancer)
+	cli.LostFlag(c, &flags.lost, "unreachable masters and balancers that you confirm are off and will stay off",
+		inventory.RoleControlPlane, inventory.RoleLoadBalancer)
 	c.RunE = func(c *cobra.Command, args []string) error {
 		way = strings.ToLower(way)
 		if way != "" && !slices.Contains(names, way) {

@@ -11,7 +11,8 @@ import (
 func (k keyKind) steps(masters []keyHolder, finish bool) ([]keyring.Ring, error) {
 	if ring, late := catchUp(masters); late != "" && finish {
 		return nil, &failure.ConflictError{
-			What: late + " has missed a rotation of the " + k.name, Why: "it has gone back to an earlier copy of its disk", Run: k.beginCommand + ", then " + k.finishCommand,
+			What: late + " has missed a rotation of the " + k.name, Why: "it has gone back to an earlier copy of its disk",
+			Run: k.beginCommand + ", then " + k.finishCommand,
 		}
 	} else if late != "" {
 		return []keyring.Ring{ring}, nil

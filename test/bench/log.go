@@ -238,7 +238,8 @@ func (c logCost) table(w io.Writer) error {
 		}
 	}
 	fmt.Fprintf(&table, "| the busiest recorder's share of a core | | %.2f %% | |\n", 100*used.Seconds()/ran.Seconds())
-	fmt.Fprintf(&table, "| `restore` after %d changes | %s | %s | %.2f |\n", loggedChanges, seconds(c.full), seconds(c.fromLog), c.fromLog.Seconds()/c.full.Seconds())
+	fmt.Fprintf(&table, "| `restore` after %d changes | %s | %s | %.2f |\n",
+		loggedChanges, seconds(c.full), seconds(c.fromLog), c.fromLog.Seconds()/c.full.Seconds())
 	_, err := io.WriteString(w, table.String())
 	return err
 }
