@@ -31,6 +31,7 @@ frontend api
 backend api
     option httpchk
     balance roundrobin
+    timeout check 30s # otherwise the interval is the limit, which a busy machine misses
     default-server check inter 100ms fall 1 on-marked-down shutdown-sessions
 `
 
