@@ -1,7 +1,6 @@
 package changelog
 
 import (
-	"bytes"
 	"context"
 	"errors"
 	"fmt"
@@ -170,9 +169,10 @@ func (s *shipper) send(ctx context.Context, f File, data []byte) error {
 	if err != nil {
 		return err
 	}
-	if !bytes.Equal(back, data) {
+	// Another master may have sent the same revisions under this name meanwhile, with its own times in them.
+	if _, err := f.segments(back); err != nil {
 		_ = s.remote.RemoveFile(ctx, f.Path) // if it stays, readers find the damage
-		return fmt.Errorf("%s: %s differs from the original when read back", s.to.Name, f.Path)
+		return fmt.Errorf("%s: %s differs from the original when read back: %w", s.to.Name, f.Path, err)
 	}
 	s.reached(f)
 	return nil
