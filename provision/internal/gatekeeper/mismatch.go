@@ -51,8 +51,16 @@ func (f *finder) differs(s State, m *mismatch) *Finding {
 	}
 	found := f.add(s, printCurrent, *refusal)
 	found.What, found.Ways = m.what+" ("+strings.Join(m.why, "; ")+")", ways
-	found.Text = found.What + "; run " + ways.String()
+	found.Text = found.What + "; " + imperative(ways.String())
 	return found
+}
+
+// imperative gives a verb to advice that begins with a command. Advice to edit the inventory has its own.
+func imperative(text string) string {
+	if strings.HasPrefix(text, "ha-install ") {
+		return "run " + text
+	}
+	return text
 }
 
 const endpointField = "spec.endpoint"
