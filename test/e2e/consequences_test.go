@@ -13,17 +13,17 @@ func workerRejectsAFlag(t *testing.T) {
 	bad := writeInventory(t, nil, func(d document) {
 		for _, item := range d.spec()["hosts"].([]any) {
 			if h := item.(map[string]any); h["role"] == "worker" {
-				h["kubeletArgs"] = []map[string]string{{"name": "no-such-flag", "value": "1"}}
+				h["kubeletArgs"] = []map[string]string{{"name": "client-ca-file", "value": "/etc/kubernetes/missing.crt"}}
 			}
 		}
 	})
 	r := ha(t, "upgrade", bad)
 	t.Logf("exit %d after %s: %s", r.code, r.took.Round(time.Second), r.stderr)
-	if wantSaid(t, r, "unknown flag: --no-such-flag", "w-1 runs with its former settings again"); r.code == 0 {
+	if wantSaid(t, r, "missing.crt", "no such file", "w-1 runs with its former settings again"); r.code == 0 {
 		t.Error("the upgrade has succeeded")
 	}
 	path := writeInventory(t, nil, nil)
-	nothingLeft(t, path)
+	onlyMarksLeft(t, path)
 
 	const flags = "/var/lib/kubelet/kubeadm-flags.env"
 	shell(t, "w-1", `sed -i.good 's|="|="--node-labels=node-role.kubernetes.io/worker= |' `+flags+"; systemctl restart kubelet")

@@ -142,5 +142,5 @@ func wantReverted(t *testing.T, path string, says ...string) {
 		}
 	}
 	awaitFaultless(t, plain, time.Minute)
-	nothingLeft(t, plain)
+	onlyMarksLeft(t, plain)
 }

@@ -135,6 +135,24 @@ func nothingLeft(t *testing.T, after string) {
 	awaitFaultless(t, after, time.Minute)
 }
 
+// onlyMarksLeft is nothingLeft after an upgrade that went back. That run has marked its backup for a rerun,
+// and an upgrade with the former inventory must remove those marks, and change nothing else.
+func onlyMarksLeft(t *testing.T, former string) {
+	t.Helper()
+	const store = "/var/lib/ha-install/before-change/lab"
+	others := "(" + clusterFootprint + ") | grep -v -e '^" + store + " ' -e '^" + store + "/[^/]*\\.run '"
+	awaitProbePodsGone(t)
+	before := onEach(t, baseHosts, others)
+	wantPrinted(t, ha(t, "upgrade", "--yes", former), 0, "nothing to upgrade")
+	wantSame(t, "an upgrade with the former inventory", before, onEach(t, baseHosts, others))
+	for host, left := range onEach(t, masters, "find /var/lib/ha-install -path '"+store+"/*'") {
+		if left != "" {
+			t.Errorf("%s keeps %s", host, left)
+		}
+	}
+	nothingLeft(t, former)
+}
+
 // unchanged wants no host of the cluster to be changed meanwhile.
 func unchanged(t *testing.T, what string, meanwhile func()) {
 	t.Helper()
