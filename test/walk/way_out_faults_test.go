@@ -182,6 +182,16 @@ func TestASecondFaultMeetsAnOperation(t *testing.T) {
 			o.relocate()
 			o.must(moveHosts)
 		}},
+		{"most masters lack their kubelet, and a shutdown has left etcd running", threeMasters, func(_ *testing.T, o *Operator) {
+			o.killAfter("shutdown INVENTORY", "stop-api")
+			o.BreakKubelet("cp-2")
+			o.BreakKubelet("cp-3")
+		}},
+		{"one master lacks its kubelet and one has not joined, and a shutdown has left etcd running", threeMasters, func(_ *testing.T, o *Operator) {
+			o.killAfter("apply INVENTORY", o.AddMaster()+": certificates")
+			o.BreakKubelet("cp-2")
+			o.killAfter("shutdown INVENTORY", "stop-api")
+		}},
 	})
 }
 

@@ -112,7 +112,7 @@ func rebootLast(causes []remedy.Cause) []remedy.Cause {
 func (c *diagnosis) mendFirst(causes []remedy.Cause) []remedy.Cause {
 	at := slices.IndexFunc(causes, func(c remedy.Cause) bool { return c.Kind == "operation-unfinished" })
 	repairs := []gatekeeper.State{gatekeeper.AddressChange, gatekeeper.Restore, gatekeeper.Reset}
-	if c.st.Quorum.State.HasQuorum() { // otherwise too few masters may be sound for start
+	if c.st.Quorum.State.HasQuorum() && c.mostMastersCanStart(causes) { // start needs them
 		repairs = append(repairs, gatekeeper.Shutdown)
 	}
 	if at < 0 || slices.ContainsFunc(repairs, c.st.Found.Has) {
@@ -122,15 +122,38 @@ func (c *diagnosis) mendFirst(causes []remedy.Cause) []remedy.Cause {
 	return causes
 }
 
+// mostMastersCanStart reports whether more than half of the inventory's masters have joined, and have their
+// programs and files. etcd's quorum does not show that, because a member outlives its kubelet.
+func (c *diagnosis) mostMastersCanStart(causes []remedy.Cause) bool {
+	masters, sound := 0, 0
+	for _, h := range c.st.Hosts {
+		if h.Role != inventory.RoleControlPlane {
+			continue
+		}
+		masters++
+		lacks := func(cause remedy.Cause) bool { return cause.Host == h.Name && urgency(cause) == lacksSoftware }
+		if m, _ := c.st.Member(h.Name); m.Role == quorum.Voter && !slices.ContainsFunc(causes, lacks) {
+			sound++
+		}
+	}
+	return 2*sound > masters
+}
+
+// The urgencies of causes.
+const (
+	lacksSoftware = iota + 1
+	lacksSpace
+)
+
 // urgency is above 0 for the causes that no interrupted operation repairs by itself.
 func urgency(cause remedy.Cause) int {
 	nodeDaemon := cause.Component == string(diagnose.Kubelet) || cause.Component == string(diagnose.Containerd)
 	lacksFile := cause.Kind == "not-installed" || cause.Kind == string(diagnose.BadConfig)
 	switch {
 	case cause.Kind == "etcd-quota":
-		return 2
+		return lacksSpace
 	case cause.Kind == string(diagnose.MissingProgram), nodeDaemon && lacksFile && cause.Command == remedy.Apply:
-		return 1
+		return lacksSoftware
 	}
 	return 0
 }
