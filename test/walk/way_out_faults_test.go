@@ -1,6 +1,7 @@
 package walk
 
 import (
+	"errors"
 	"fmt"
 	"maps"
 	"slices"
@@ -191,6 +192,20 @@ func TestASecondFaultMeetsAnOperation(t *testing.T) {
 			o.killAfter("apply INVENTORY", o.AddMaster()+": certificates")
 			o.BreakKubelet("cp-2")
 			o.killAfter("shutdown INVENTORY", "stop-api")
+		}},
+		{"all hosts move while a master is half joined", Layouts[7], func(t *testing.T, o *Operator) {
+			joiner := o.World.Host(o.AddMaster())
+			hasEtcd := func([]string) bool { return joiner.Files[layout.EtcdManifest].Content != nil }
+			if err := o.Run("ha-install apply INVENTORY", o.Current(), Kill{When: hasEtcd}); !errors.Is(err, ErrKilled) {
+				t.Fatal(err)
+			}
+			o.relocate()
+			o.must(moveHosts)
+		}},
+		{"a master moves whose removal has taken its balancer", Layouts[4], func(_ *testing.T, o *Operator) {
+			o.killAfter("remove INVENTORY cp-3", "cp-3: retire")
+			o.Renumber("cp-3")
+			o.must(moveHosts)
 		}},
 	})
 }

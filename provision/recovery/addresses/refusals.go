@@ -39,7 +39,7 @@ const checkAddresses = "correct the addresses in the inventory"
 // requireOwnHosts names every address of the inventory that leads to the wrong machine.
 func (c *change) requireOwnHosts(ctx context.Context) error {
 	err := c.Each(ctx, c.Cluster.Spec.Hosts, func(ctx context.Context, ih inventory.Host, _ host.Host) error {
-		if refusal := mismatch(c.Cluster, c.hosts[ih.Name], c.Facts[ih.Name]); refusal != nil {
+		if refusal := cmp.Or(mismatch(c.Cluster, c.hosts[ih.Name], c.Facts[ih.Name]), c.otherMode(c.hosts[ih.Name])); refusal != nil {
 			return refusal
 		}
 		return c.refuseCopy(ctx, c.hosts[ih.Name])
@@ -65,13 +65,22 @@ func mismatch(c *inventory.Cluster, h movedHost, f node.HostFacts) *failure.Conf
 		}
 	case h.runs.Is4() != h.IP().Is4():
 		return &failure.ConflictError{What: fmt.Sprintf("%s cannot go from %s to %s", h.Name, h.runs, h.IP()), Why: "a cluster keeps its address family", Run: checkAddresses}
-	case h.stale && (f.Node || f.Balances) && c.Former() == nil && f.Balances != c.Balances(h.Host):
-		return &failure.ConflictError{
-			What: "the inventory also changes whether " + h.Name + " holds the VIP", Why: "this command changes only addresses",
-			Run: applied.PrintCommand + ", which shows spec.loadBalancer.mode; keep that until the hosts have moved",
-		}
 	}
 	return nil
+}
+
+// otherMode refuses an inventory that gives the VIP to other hosts. One host that lacks its balancer while its peers
+// have theirs shows no such edit: an interrupted remove leaves a master so.
+func (c *change) otherMode(h movedHost) *failure.ConflictError {
+	f, should := c.Facts[h.Name], c.Cluster.Balances(h.Host)
+	peerBalances := slices.ContainsFunc(c.Cluster.Spec.Hosts, func(ih inventory.Host) bool { return ih.Role == h.Role && c.Facts[ih.Name].Balances })
+	if !h.stale || !f.Node && !f.Balances || c.Cluster.Former() != nil || f.Balances == should || should && peerBalances {
+		return nil
+	}
+	return &failure.ConflictError{
+		What: "the inventory also changes whether " + h.Name + " holds the VIP", Why: "this command changes only addresses",
+		Run: applied.PrintCommand + ", which shows spec.loadBalancer.mode; keep that until the hosts have moved",
+	}
 }
 
 // witnessPatience is how long an old address may stay silent. Mostly nothing is there.

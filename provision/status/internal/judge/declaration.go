@@ -56,6 +56,9 @@ func (c *evaluation) declaration() {
 		if slices.Contains(c.st.Found.Moved, h.Name) || h.NodeFacts.OtherAddress != "" { // its former address is no edit
 			continue
 		}
+		if m, _ := c.st.Member(h.Name); h.Role == inventory.RoleControlPlane && m.Role == quorum.NoRole && c.st.Quorum.State.HasQuorum() {
+			continue // its join writes its files anew, and the cluster may have changed since its last try
+		}
 		for _, text := range c.undoneByUpgrade(h.Edits) {
 			hosts[text] = append(hosts[text], h.Name)
 		}
