@@ -204,6 +204,10 @@ suite-machines suite-kernel suite-defaults suite-arm64: emulator
 emulator:
 	@./test/deps.sh machines
 
+.PHONY: newcomer
+newcomer: deps build emulator ## The lab and one master inside an emulated Debian 13, with cgroup v2 and AppArmor
+	bundle=$$(go run ./test/software -distribution trixie) && $(LAB) newcomer "$$bundle"
+
 suite-lab:
 	@$(RECORD) run lab ./test/suite.sh -timeout 60m ./test/lab ./test/fault ./test/browser ./provision/boot
 

@@ -25,6 +25,7 @@ type Machine struct {
 	Host
 	SELinux bool `json:"selinux"` // enforcing, under Debian's policy
 	ARM64   bool `json:"arm64"`   // instead of amd64, and from a plainer disk
+	nested  bool // it holds a lab of its own, and is not on the bridge
 }
 
 // MachineBootLimit is how long a machine may take from its start to a login.
@@ -101,6 +102,17 @@ func (m Machine) emulatorCommand(disk, dir string) ([]string, error) {
 	if err != nil {
 		return nil, fmt.Errorf("lab: hosts.yaml: %s: %w", m.Name, err)
 	}
+	return append(m.board(disk, filepath.Join(dir, "identity.tar")),
+		"-serial", "file:"+filepath.Join(dir, "console"),
+		"-no-shutdown", "-qmp", "unix:"+filepath.Join(dir, monitorSocket)+",server=on,wait=off",
+		"-uuid", fmt.Sprintf("00000000-0000-4000-8000-%x", []byte(mac)),
+		"-netdev", "tap,id=lab,script=no,downscript=no,ifname="+tapPrefix+m.Name,
+		"-device", "virtio-net-pci,netdev=lab,romfile=,mac="+mac.String(),
+	), nil
+}
+
+// board is the emulator's command for a machine without a console or a network. The archive is its second disk.
+func (m Machine) board(disk, archive string) []string {
 	board, kernel := []string{"qemu-system-x86_64", "-machine", "q35", "-cpu", "qemu64"}, "root=/dev/vda1 ro console=ttyS0"
 	if processors, _ := os.ReadFile("/proc/cpuinfo"); virtualizes.Match(processors) {
 		board = append(board, "-accel", "kvm")
@@ -109,6 +121,9 @@ func (m Machine) emulatorCommand(disk, dir string) ([]string, error) {
 		board = []string{"qemu-system-aarch64", "-machine", "virt", "-cpu", "cortex-a53"}
 		kernel = "root=/dev/vda ro console=ttyAMA0"
 	}
+	if m.nested {
+		kernel = "root=/dev/vda ro console=ttyS0"
+	}
 	kernel += " quiet mitigations=off" // an emulator does not speculate, and the guards slow it down
 	kernel += " no_timer_check"        // on a busy machine the first ticks come late, and the kernel panics
 	kernel += " tsc=reliable"          // else every look at the clock is a system call and an emulated device
@@ -116,19 +131,14 @@ func (m Machine) emulatorCommand(disk, dir string) ([]string, error) {
 	if m.SELinux {
 		kernel += " security=selinux"
 	}
-	return append(board,
-		"-nodefaults", "-display", "none", "-serial", "file:"+filepath.Join(dir, "console"),
-		"-no-shutdown", "-qmp", "unix:"+filepath.Join(dir, monitorSocket)+",server=on,wait=off",
+	return append(board, "-nodefaults", "-display", "none",
 		"-accel", "tcg", // QEMU takes the first that works
 		"-smp", "2", "-m", strconv.Itoa(m.Memory),
-		"-uuid", fmt.Sprintf("00000000-0000-4000-8000-%x", []byte(mac)),
 		"-kernel", filepath.Join(disk, "vmlinuz"), "-initrd", filepath.Join(disk, "initrd.img"), "-append", kernel,
 		"-drive", "if=virtio,format=raw,snapshot=on,file="+filepath.Join(disk, "disk.raw"),
-		"-drive", "if=virtio,format=raw,readonly=on,file="+filepath.Join(dir, "identity.tar"),
+		"-drive", "if=virtio,format=raw,readonly=on,file="+archive,
 		"-device", "virtio-rng-pci",
-		"-netdev", "tap,id=lab,script=no,downscript=no,ifname="+tapPrefix+m.Name,
-		"-device", "virtio-net-pci,netdev=lab,romfile=,mac="+mac.String(),
-	), nil
+	)
 }
 
 // startBound starts a process that cannot outlive this one.

@@ -1,6 +1,7 @@
 package lab
 
 import (
+	"cmp"
 	"context"
 	"crypto/sha256"
 	"errors"
@@ -20,6 +21,10 @@ func (l *Lab) ensureDisk(ctx context.Context, log io.Writer, m Machine) (string,
 	if m.ARM64 {
 		scripts, build = []string{l.source("machine", "arm64.sh"), l.source("box", "customize.sh")}, inUserNamespace
 	}
+	if m.nested {
+		scripts = []string{l.source("machine", "newcomer.sh"), l.source("..", "deps.sh")}
+	}
+	distribution := cmp.Or(m.Distribution, l.Distribution)
 	var recipe []byte
 	for _, script := range scripts {
 		text, err := os.ReadFile(script)
@@ -33,7 +38,7 @@ func (l *Lab) ensureDisk(ctx context.Context, log io.Writer, m Machine) (string,
 		return "", err
 	}
 	sum := sha256.Sum256(fmt.Append(recipe, packages))
-	dir := filepath.Join(l.Cache, "lab", fmt.Sprintf("machine-%x-%s", sum[:6], l.Distribution))
+	dir := filepath.Join(l.Cache, "lab", fmt.Sprintf("machine-%x-%s", sum[:6], distribution))
 	unlock, err := l.lock(ctx)
 	if err != nil {
 		return "", err
@@ -42,8 +47,8 @@ func (l *Lab) ensureDisk(ctx context.Context, log io.Writer, m Machine) (string,
 	if exists(dir) {
 		return dir, nil
 	}
-	fmt.Fprintf(log, "lab: building the disk of %s from packages of %s (once, some minutes)\n", m.Name, l.Distribution)
-	sources, err := AptSources(ctx, l.Distribution)
+	fmt.Fprintf(log, "lab: building the disk of %s from packages of %s (once, some minutes)\n", m.Name, distribution)
+	sources, err := AptSources(ctx, distribution)
 	if err != nil {
 		return "", err
 	}
@@ -52,7 +57,7 @@ func (l *Lab) ensureDisk(ctx context.Context, log io.Writer, m Machine) (string,
 	if err := errors.Join(os.RemoveAll(part), os.MkdirAll(part, 0o755), os.WriteFile(list, []byte(strings.Join(sources, "\n")+"\n"), 0o644)); err != nil {
 		return "", err
 	}
-	env := []string{"LC_ALL=C.UTF-8", "OUT=" + part, "DISTRIBUTION=" + l.Distribution, "SOURCES=" + list, "PACKAGES=" + strings.Join(packages, ",")}
+	env := []string{"LC_ALL=C.UTF-8", "OUT=" + part, "DISTRIBUTION=" + distribution, "SOURCES=" + list, "PACKAGES=" + strings.Join(packages, ",")}
 	if err := build(ctx, env, scripts); err != nil {
 		return "", err
 	}

@@ -1,5 +1,5 @@
 // Command lab runs the project's test hosts: lab up, down, status, recreate,
-// ssh, exec, deps.
+// ssh, exec, deps, newcomer.
 package main
 
 import (
@@ -39,6 +39,8 @@ func command() *cobra.Command {
 			onContainers(func(ctx context.Context, l *lab.Lab, hosts []string) error { return l.Recreate(ctx, hosts...) })),
 		verb("ssh HOST [COMMAND...]", "Log in as the operator does", cobra.MinimumNArgs(1), ssh),
 		verb("exec HOST COMMAND...", "Run a command as root inside a host, past its sshd", cobra.MinimumNArgs(2), onContainers(execIn)),
+		verb("newcomer BUNDLE", "Bring another lab up inside an emulated Debian 13, and install a master there", cobra.ExactArgs(1),
+			func(ctx context.Context, l *lab.Lab, args []string) error { return l.Newcomer(ctx, os.Stdout, args[0]) }),
 	)
 	return root
 }
