@@ -64,9 +64,10 @@ func formerEndpoint(e *state.EndpointChange, own inventory.EndpointSettings) *mi
 		return nil
 	}
 	m := &mismatch{
-		what: fmt.Sprintf("the endpoint is being changed from %s to %s, but the inventory has %s", e.From, e.To, own),
-		why:  []string{"this run would take the new endpoint away from its clients"},
-		run:  advice.Say("write the new endpoint into the inventory, then ").Run(nextOf(e)),
+		byEdit: true,
+		what:   fmt.Sprintf("the endpoint is being changed from %s to %s, but the inventory has %s", e.From, e.To, own),
+		why:    []string{"this run would take the new endpoint away from its clients"},
+		run:    advice.Say("write the new endpoint into the inventory, then ").Run(nextOf(e)),
 	}
 	if own.Same(e.From) && e.Stage != state.EndpointFinishing {
 		m.run = m.run.Say(". To go back instead, run ").Run(advice.MigrateEndpoint(false)).Say(" with this inventory")
@@ -103,8 +104,9 @@ func VIPElsewhere(lb inventory.LoadBalancer) *failure.ConflictError {
 
 func vipElsewhere(lb inventory.LoadBalancer) *mismatch {
 	return &mismatch{
-		what: fmt.Sprintf("the inventory wants spec.loadBalancer.mode %s, the cluster has another one", lb.Mode),
-		why:  []string{"no host of the inventory has keepalived: the holder of " + lb.VIP + " is elsewhere and would keep it"},
+		byEdit: true,
+		what:   fmt.Sprintf("the inventory wants spec.loadBalancer.mode %s, the cluster has another one", lb.Mode),
+		why:    []string{"no host of the inventory has keepalived: the holder of " + lb.VIP + " is elsewhere and would keep it"},
 		run: advice.Say("leave the hosts with role load-balancer in the inventory until apply has removed their balancers. " +
 			"If the cluster has no VIP yet: ").Run(advice.MigrateEndpoint(false)),
 	}
@@ -207,9 +209,10 @@ func (f *finder) unlistedMasters() {
 		return
 	}
 	found := f.differs(UnlistedMaster, &mismatch{
-		what: "etcd has a member that the inventory lacks: " + strings.Join(f.Unlisted, ", "),
-		why:  []string{"it runs, and this run would cut it off or leave it with other data"},
-		run:  advice.Say("add it to the inventory as a master. To drop it, then run ").Run(advice.New("ha-install remove INVENTORY %s", f.Unlisted[0])),
+		byEdit: true,
+		what:   "etcd has a member that the inventory lacks: " + strings.Join(f.Unlisted, ", "),
+		why:    []string{"it runs, and this run would cut it off or leave it with other data"},
+		run:    advice.Say("add it to the inventory as a master. To drop it, then run ").Run(advice.New("ha-install remove INVENTORY %s", f.Unlisted[0])),
 	})
 	found.Refusal = asQuorumRefusal{found.Refusal.Error()}
 }

@@ -132,7 +132,7 @@ func (f *finder) addresses() {
 		return
 	}
 	if len(moved) > 0 {
-		f.differs(OtherAddresses, &mismatch{"masters have other addresses than the cluster knows", moved, advice.Run(advice.New(AddressesCommand))})
+		f.differs(OtherAddresses, &mismatch{what: "masters have other addresses than the cluster knows", why: moved, run: advice.Run(advice.New(AddressesCommand))})
 	}
 }
 

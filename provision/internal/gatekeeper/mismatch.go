@@ -20,13 +20,15 @@ type mismatch struct {
 	what string
 	why  []string
 	run  advice.Text
+	// byEdit means that run begins with an edit of the inventory, and not with a command.
+	byEdit bool
 }
 
 func mismatchOf(e *failure.ConflictError) *mismatch {
 	if e == nil {
 		return nil
 	}
-	return &mismatch{e.What, []string{e.Why}, advice.Say(e.Run)}
+	return &mismatch{what: e.What, why: []string{e.Why}, run: advice.Say(e.Run)}
 }
 
 func (m *mismatch) refusal() *failure.ConflictError {
@@ -51,16 +53,11 @@ func (f *finder) differs(s State, m *mismatch) *Finding {
 	}
 	found := f.add(s, printCurrent, *refusal)
 	found.What, found.Ways = m.what+" ("+strings.Join(m.why, "; ")+")", ways
-	found.Text = found.What + "; " + imperative(ways.String())
-	return found
-}
-
-// imperative gives a verb to advice that begins with a command. Advice to edit the inventory has its own.
-func imperative(text string) string {
-	if strings.HasPrefix(text, "ha-install ") {
-		return "run " + text
+	found.Text = found.What + "; run " + ways.String()
+	if m.byEdit && f.Superseded == nil {
+		found.Text = found.What + "; " + ways.String()
 	}
-	return text
+	return found
 }
 
 const endpointField = "spec.endpoint"
@@ -119,7 +116,7 @@ func immutable(differ []Difference) *mismatch {
 		m.run = advice.Run(advice.New("ha-install migrate network INVENTORY")).Say(", which adds it node by node; or remove spec.network.ipv6")
 	default:
 		m.what = "the inventory changes what a running cluster cannot change"
-		m.run = advice.Say("set these fields back to what the cluster has")
+		m.run, m.byEdit = advice.Say("set these fields back to what the cluster has"), true
 	}
 	return m
 }

@@ -97,7 +97,7 @@ func (r Running) Conflict(plugin inventory.CNIPlugin) *failure.ConflictError {
 	case r.Cilium && plugin == inventory.CNIFlannel:
 		return &failure.ConflictError{
 			What: "the cluster has Cilium, the inventory wants flannel", Why: "ha-install cannot move a cluster in that direction",
-			Run: "write spec.network.cni.plugin: cilium",
+			Run: "the same command with spec.network.cni.plugin: cilium",
 		}
 	}
 	return nil
@@ -116,7 +116,7 @@ func FlannelPortConflict(running *flannel.Backend, wanted int) *failure.Conflict
 	return &failure.ConflictError{
 		What: fmt.Sprintf("the pod network uses UDP port %d, the inventory wants %d", is, wanted),
 		Why:  "nodes with different ports cannot reach each other, so a change interrupts all pod traffic",
-		Run: fmt.Sprintf("write spec.network.cni.port: %d. To change it anyway: kubectl delete namespace %s, then ha-install apply INVENTORY",
+		Run: fmt.Sprintf("the same command with spec.network.cni.port: %d. To change it anyway: kubectl delete namespace %s, then ha-install apply INVENTORY",
 			is, flannel.Namespace),
 	}
 }
@@ -128,6 +128,6 @@ func CiliumConflict(differ []string) *failure.ConflictError {
 	}
 	return &failure.ConflictError{
 		What: "the inventory changes what a running Cilium cannot change", Why: strings.Join(differ, "\n     "),
-		Run: "set these fields to what the cluster has; or keep Cilium as an addon, with plugin: none",
+		Run: "the same command with these fields as the cluster has them; or keep Cilium as an addon, with plugin: none",
 	}
 }
