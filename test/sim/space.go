@@ -186,7 +186,10 @@ func (s *etcdServer) judgeDefragmentation(m *member) {
 		return !h.apiUp() || onMasters && !h.active(haproxyUnit)
 	})
 	alone := (voters < 3 || sick) && len(w.etcd.space.full) > 0 // no drain could succeed, and no API server takes writes
-	if s.h.apiUp() && !w.out(m.name) && !local && !alone && slices.ContainsFunc(w.sorted(), func(h *Host) bool { return h.active(haproxyUnit) }) {
+	serves := func(h *Host) bool { // one whose keepalived is stopped has no VIP, and so no clients
+		return h.active(haproxyUnit) && (h.Units["keepalived.service"] == nil || h.keepalived())
+	}
+	if s.h.apiUp() && !w.out(m.name) && !local && !alone && slices.ContainsFunc(w.sorted(), serves) {
 		w.accuse("%s was defragmented while balancers sent it clients", m.name)
 	}
 }

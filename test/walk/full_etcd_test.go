@@ -53,6 +53,12 @@ func TestAFullEtcdThatLacksAMember(t *testing.T) {
 			o.mustFill()
 			o.must(disarm)
 		}},
+		{"or a balancer, while the other is out of service", threeMasters, func(_ *testing.T, o *Operator) {
+			o.must("maintenance begin INVENTORY lb-1")
+			o.PowerOff("lb-2")
+			o.mustFill()
+			o.must(disarm)
+		}},
 		{"after its removal", threeMasters, func(_ *testing.T, o *Operator) {
 			o.must("remove --force INVENTORY cp-3")
 			o.FillEtcd()

@@ -286,6 +286,16 @@ func TestAHostReturnsToAnOlderDisk(t *testing.T) {
 			o.PowerOff("cp-1")
 			o.RevertDisk("cp-2", before)
 		}},
+		{"from before a restore, while the masters have yet to start their keepalived", Layouts[6], func(t *testing.T, o *Operator) {
+			backup, before := o.Backup(), o.World.CopyDisks()
+			o.must("restore INVENTORY --from " + backup)
+			o.toVIPOnMasters()
+			configured := func([]string) bool { return o.World.Host("cp-1").Files[templates.KeepalivedPath].Content != nil }
+			if err := o.Run("ha-install migrate endpoint INVENTORY", o.Current(), Kill{When: configured}); !errors.Is(err, ErrKilled) {
+				t.Fatal(err)
+			}
+			o.RevertDisk("cp-3", before)
+		}},
 		{"of a worker, from before a new VIP", threeMasters, missesEndpoint("w-1", 2)},
 		{"of a master, from before a new VIP", threeMasters, missesEndpoint("cp-2", 2)},
 		{"from before a new local port, whose second run was interrupted", Layouts[6], func(_ *testing.T, o *Operator) {

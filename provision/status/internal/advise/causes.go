@@ -88,7 +88,7 @@ func (c *diagnosis) masterCauses() (all []remedy.Cause) {
 	case len(all) > 0:
 		return append(all, masters...)
 	case c.lacksMaster(masters):
-		return append(masters, c.interruptedCause()...)
+		return c.beforeInterrupted(masters)
 	case len(masters) == 0 && c.st.Quorum.Voters == 2 && slices.ContainsFunc(needThreeMasters, c.st.Found.Has):
 		return append(c.redundancyCauses(), c.interruptedCause()...)
 	}

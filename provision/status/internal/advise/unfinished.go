@@ -57,6 +57,21 @@ func (c *diagnosis) lacksMaster(causes []remedy.Cause) bool {
 	})
 }
 
+// beforeInterrupted puts the masters' causes before an interrupted operation that needs all masters. A keepalived that
+// is only stopped comes last: that operation may be about to start it, and keeps apply from doing so.
+func (c *diagnosis) beforeInterrupted(masters []remedy.Cause) []remedy.Cause {
+	var first, last []remedy.Cause
+	interrupted := c.interruptedCause()
+	for _, cause := range masters {
+		if len(interrupted) > 0 && cause.Kind == "stopped" && cause.Component == string(diagnose.Keepalived) {
+			last = append(last, cause)
+		} else {
+			first = append(first, cause)
+		}
+	}
+	return slices.Concat(first, interrupted, last)
+}
+
 func (c *diagnosis) cordonCauses() []remedy.Cause {
 	if len(c.st.Running) > 0 || len(c.st.Cordons.Stale) == 0 {
 		return nil
