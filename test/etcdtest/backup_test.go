@@ -2,7 +2,6 @@ package etcdtest
 
 import (
 	"bytes"
-	"context"
 	"errors"
 	"fmt"
 	"os"
@@ -17,13 +16,13 @@ import (
 	"github.com/ha-install/ha-install/provision/backup"
 	"github.com/ha-install/ha-install/provision/etcd"
 	"github.com/ha-install/ha-install/provision/quorum"
+	"github.com/ha-install/ha-install/test/stopwatch"
 )
 
-// history writes, deletes and recreates keys, optionally with a compaction. It returns the
-// number of keys.
-func (c *Cluster) history(t *testing.T, compact bool) int64 {
+// history writes, deletes and recreates keys, optionally with a compaction.
+func (c *Cluster) history(t *testing.T, compact bool) {
 	t.Helper()
-	ctx, cancel := context.WithTimeout(bg, 20*time.Second)
+	ctx, cancel := stopwatch.WithTimeout(20 * time.Second)
 	defer cancel()
 	cl := c.client(t)
 	for i := range 60 {
@@ -43,7 +42,14 @@ func (c *Cluster) history(t *testing.T, compact bool) int64 {
 			}
 		}
 	}
-	n, err := cl.Get(ctx, "", clientv3.WithFromKey(), clientv3.WithCountOnly())
+}
+
+// keysAt counts the keys at a revision, or now for 0. A gate's probe that has timed out leaves one until its lease ends.
+func (c *Cluster) keysAt(t *testing.T, revision int64) int64 {
+	t.Helper()
+	ctx, cancel := stopwatch.WithTimeout(20 * time.Second)
+	defer cancel()
+	n, err := c.client(t).Get(ctx, "", clientv3.WithFromKey(), clientv3.WithCountOnly(), clientv3.WithRev(revision))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -95,12 +101,12 @@ func TestBackupOfARealCluster(t *testing.T) {
 			c := Start(t, 3)
 			m := c.Connect()
 			c.Ready(m)
-			keys := c.history(t, compact)
+			c.history(t, compact)
 			v := c.Ready(m)
 			path, manifest := take(t, c, m, t.TempDir())
 			s := manifest.Snapshot
 			t.Logf("%+v, hash %+v", s.Contents, s.Hash)
-			if s.Keys != keys || s.Revision < 60 || s.Hash == nil || len(s.Members) != 3 {
+			if keys := c.keysAt(t, s.Revision); s.Keys != keys || s.Revision < 60 || s.Hash == nil || len(s.Members) != 3 {
 				t.Errorf("%+v; the cluster has %d keys", s, keys)
 			}
 			if (s.Compacted > 0) != compact {
@@ -217,7 +223,7 @@ func TestDamagedPagesOfADatabase(t *testing.T) {
 // large writes more data than the connections can buffer.
 func (c *Cluster) large(t *testing.T) {
 	t.Helper()
-	ctx, cancel := context.WithTimeout(bg, 30*time.Second)
+	ctx, cancel := stopwatch.WithTimeout(30 * time.Second)
 	defer cancel()
 	cl, block := c.client(t), strings.Repeat("x", 512<<10)
 	for i := range 16 {

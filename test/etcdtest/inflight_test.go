@@ -7,6 +7,7 @@ import (
 
 	"github.com/ha-install/ha-install/provision/etcd"
 	"github.com/ha-install/ha-install/provision/quorum"
+	"github.com/ha-install/ha-install/test/stopwatch"
 )
 
 // The leader is killed at several points of a membership change, so the request's outcome is
@@ -48,7 +49,7 @@ func (f inFlight) run(t *testing.T, after time.Duration) {
 	}()
 	// With a voter dead etcd may refuse an add for ever; then it must be an
 	// error, and the list must say so.
-	ctx, cancel := context.WithTimeout(bg, 8*time.Second)
+	ctx, cancel := stopwatch.WithTimeout(8 * time.Second)
 	defer cancel()
 	err := f.change(ctx, m, newcomer, id)
 	<-killed
@@ -67,7 +68,7 @@ func (f inFlight) run(t *testing.T, after time.Duration) {
 		t.Errorf("%d times the newcomer, %d others", n, len(list)-n)
 	}
 	if err == nil {
-		again, cancel := context.WithTimeout(bg, 10*time.Second)
+		again, cancel := stopwatch.WithTimeout(10 * time.Second)
 		defer cancel()
 		if err := f.change(again, m, newcomer, id); err != nil {
 			t.Errorf("repeating the change failed: %v", err)

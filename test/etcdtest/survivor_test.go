@@ -24,7 +24,8 @@ func TestRestartedSurvivorIsReadFromACopy(t *testing.T) {
 	c := Start(t, 3)
 	m := c.Connect()
 	c.Ready(m)
-	keys := c.history(t, false)
+	c.history(t, false)
+	keys := c.keysAt(t, 0)
 	before := m.Probe(bg, etcd.Options{ReadOnly: true, Inputs: true})
 	for _, x := range c.Members {
 		x.Stop()

@@ -1,6 +1,7 @@
 package stopwatch
 
 import (
+	"context"
 	"testing"
 	"time"
 )
@@ -22,6 +23,28 @@ func WithinAfter(t testing.TB, limit time.Duration, what string, prepare func() 
 func Stalls(f func()) time.Duration {
 	_, stalled := measure(time.After, f)
 	return stalled
+}
+
+// WithTimeout returns a context that ends once this process has had limit to run. It has no deadline to ask for.
+func WithTimeout(limit time.Duration) (context.Context, context.CancelFunc) {
+	return withTimeout(limit, time.After)
+}
+
+func withTimeout(limit time.Duration, after timer) (context.Context, context.CancelFunc) {
+	ctx, cancel := context.WithCancel(context.Background())
+	go func() {
+		defer cancel()
+		for left := limit; left > 0 && ctx.Err() == nil; {
+			took, stalled := measure(after, func() {
+				select {
+				case <-ctx.Done():
+				case <-time.After(left):
+				}
+			})
+			left -= max(took-stalled, nap)
+		}
+	}()
+	return ctx, cancel
 }
 
 // timer is time.After, or one that a test makes late.

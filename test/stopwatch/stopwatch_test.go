@@ -43,3 +43,17 @@ func TestStallsDoNotCountButWaitsDo(t *testing.T) {
 		})
 	}
 }
+
+func TestATimeoutLeavesOutStalls(t *testing.T) {
+	for slowness, want := range map[time.Duration]time.Duration{1: time.Second, 4: 4 * time.Second} {
+		fakeclock.Run(t, func(t *testing.T) {
+			began := time.Now()
+			ctx, cancel := withTimeout(time.Second, func(d time.Duration) <-chan time.Time { return time.After(slowness * d) })
+			defer cancel()
+			<-ctx.Done()
+			if took := time.Since(began); (took - want).Abs() > want/20 {
+				t.Errorf("at 1/%d of the speed, the context ended after %s, want %s", slowness, took, want)
+			}
+		})
+	}
+}
