@@ -11,6 +11,7 @@ import (
 	"github.com/ha-install/ha-install/provision/gate"
 	"github.com/ha-install/ha-install/provision/host"
 	"github.com/ha-install/ha-install/provision/internal/gatekeeper"
+	"github.com/ha-install/ha-install/provision/internal/hold"
 	"github.com/ha-install/ha-install/provision/internal/spare"
 	"github.com/ha-install/ha-install/provision/internal/staticpod"
 	"github.com/ha-install/ha-install/provision/kube"
@@ -57,10 +58,20 @@ func findRepairs(ctx context.Context, k *node.Kit, nodes map[string]*corev1.Node
 		suspects, r.joins = k.Cluster.Nodes(), len(bareMasters(k)) > 0 || hasDeadBalancer(ctx, k)
 	}
 	sick := withoutFormerMembers(ctx, k, findSick(ctx, k, suspects))
-	for _, ih := range sick {
-		r.steps = append(r.steps, mend(k, ih))
+	for _, ih := range k.Remaining(k.Cluster.Nodes()) {
+		var steps []phase.Phase
+		if slices.Contains(inventory.HostNames(sick), ih.Name) {
+			steps = mend(k, ih).Phases
+		}
+		if k.Admission().Limit != nil && slices.Contains(k.Admission().StrayHolds, ih.Name) {
+			steps = slices.Concat([]phase.Phase{renamed(hold.Lift(k.Session, ih))}, steps, []phase.Phase{renamed(hold.Release(k.Session, ih, hold.Kubelet))})
+		}
+		if len(steps) > 0 {
+			r.steps = append(r.steps, phase.Chain(steps...))
+		}
 	}
-	if k.Admission().Limit != nil && !k.Cluster.IsAdopted() { // the interrupted operation would stop at such a host
+	// The interrupted operation would stop at such a host. After a part of a rotation's finish, so may apply's own proofs.
+	if (k.Admission().Limit != nil || k.Admission().Has(gatekeeper.CAFinish)) && !k.Cluster.IsAdopted() {
 		for _, ih := range withoutPrograms(ctx, k, sick) {
 			r.steps = append(r.steps, phase.One(renamed(node.InstallSoftware(k, ih))))
 		}

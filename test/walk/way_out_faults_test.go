@@ -254,6 +254,19 @@ func TestAMasterMissesTheEndOfARotationAmongFaults(t *testing.T) {
 
 func TestAHostReturnsToAnOlderDisk(t *testing.T) {
 	t.Parallel()
+	missesItsReturn := func(losesKubelet bool) func(*testing.T, *Operator) {
+		return func(_ *testing.T, o *Operator) {
+			o.must("maintenance begin INVENTORY w-1")
+			out := o.World.CopyDisks()
+			o.must("maintenance end INVENTORY w-1")
+			o.toWantedVersion()
+			o.killAfter("upgrade INVENTORY", "cp-2: upgrade")
+			o.RevertDisk("w-1", out)
+			if losesKubelet {
+				o.mustDamage("w-1", "program", "kubelet")
+			}
+		}
+	}
 	missesKey := func(verb string) func(*testing.T, *Operator) {
 		return func(t *testing.T, o *Operator) {
 			before := o.World.CopyDisks()
@@ -295,6 +308,17 @@ func TestAHostReturnsToAnOlderDisk(t *testing.T) {
 				t.Fatal(err)
 			}
 			o.RevertDisk("cp-3", before)
+		}},
+		{"of a worker that was out of service, during an upgrade", threeMasters, missesItsReturn(false)},
+		{"of a worker that was out of service, during an upgrade, without a kubelet", threeMasters, missesItsReturn(true)},
+		{"from before a finish of a rotation, which stops at a balancer without keepalived", threeMasters, func(_ *testing.T, o *Operator) {
+			o.mustDamage("lb-2", "program", "keepalived")
+			o.PowerOff("lb-2")
+			o.PowerOn("lb-2")
+			o.must(beginRotation)
+			before := o.World.CopyDisks()
+			o.fails("certs rotate-ca --finish INVENTORY")
+			o.RevertDisk("cp-1", before)
 		}},
 		{"of a worker, from before a new VIP", threeMasters, missesEndpoint("w-1", 2)},
 		{"of a master, from before a new VIP", threeMasters, missesEndpoint("cp-2", 2)},

@@ -52,7 +52,11 @@ func (d hostDiagnosis) causes() []remedy.Cause {
 		return []remedy.Cause{d.cause("rollback-missed", "it was away when an interrupted "+d.h.Files.Note.Verb+" was rolled back").FixedBy(remedy.Recover)}
 	}
 	if slices.Contains(d.st.Found.StrayHolds, d.h.Name) && len(d.st.Running) == 0 {
-		return []remedy.Cause{d.cause("not-installed", "it was stopped by an operation that has ended without it").FixedBy(remedy.Apply)}
+		cause := d.cause("not-installed", "it was stopped by an operation that has ended without it").FixedBy(remedy.Apply)
+		if d.h.Role == inventory.RoleWorker {
+			cause.Component = string(diagnose.Kubelet)
+		}
+		return []remedy.Cause{cause}
 	}
 	movedMaster := slices.Contains(d.st.Found.Moved, d.h.Name) || d.h.Role == inventory.RoleControlPlane && d.h.NodeFacts.OtherAddress != ""
 	if movedMaster && d.givenUp(d.h.Name) {
