@@ -311,12 +311,12 @@ func TestAHostReturnsToAnOlderDisk(t *testing.T) {
 		}},
 		{"of a worker that was out of service, during an upgrade", threeMasters, missesItsReturn(false)},
 		{"of a worker that was out of service, during an upgrade, without a kubelet", threeMasters, missesItsReturn(true)},
-		{"from before a finish of a rotation, which stops at a balancer without keepalived", threeMasters, func(_ *testing.T, o *Operator) {
+		{"from before a rotation, whose finish stops at a balancer without keepalived", threeMasters, func(_ *testing.T, o *Operator) {
 			o.mustDamage("lb-2", "program", "keepalived")
 			o.PowerOff("lb-2")
 			o.PowerOn("lb-2")
-			o.must(beginRotation)
 			before := o.World.CopyDisks()
+			o.must(beginRotation)
 			o.fails("certs rotate-ca --finish INVENTORY")
 			o.RevertDisk("cp-1", before)
 		}},
