@@ -19,6 +19,7 @@ import (
 	"github.com/ha-install/ha-install/provision/gate"
 	"github.com/ha-install/ha-install/provision/host"
 	"github.com/ha-install/ha-install/provision/internal/fetch"
+	"github.com/ha-install/ha-install/provision/internal/gatekeeper"
 	"github.com/ha-install/ha-install/provision/internal/hostio"
 	"github.com/ha-install/ha-install/provision/internal/kubeletflags"
 	"github.com/ha-install/ha-install/provision/internal/rejoin"
@@ -44,6 +45,9 @@ func (u *clusterUpgrade) begin(ctx context.Context) error {
 func (u *clusterUpgrade) read(ctx context.Context) (err error) {
 	if err := u.SurveyForPreview(ctx); err != nil {
 		return err
+	}
+	if u.Admission().Has(gatekeeper.Upgrade) { // apply joins no worker before the upgrade has ended
+		rejoin.GoOnWithoutBare(u.Kit, u.Cluster.Workers())
 	}
 	if err := cmp.Or(controlplane.RequireSpareMaster(u.Session, "an upgrade"), checkUpgradable(u.Remaining(u.Cluster.Nodes()), u.Facts)); err != nil {
 		return err

@@ -193,6 +193,18 @@ func TestASecondFaultMeetsAnOperation(t *testing.T) {
 			o.BreakKubelet("cp-2")
 			o.killAfter("shutdown INVENTORY", "stop-api")
 		}},
+		{"a balancer loses the unit of HAProxy during an upgrade", threeMasters, func(_ *testing.T, o *Operator) {
+			o.toWantedVersion()
+			o.killAfter("upgrade INVENTORY", "cp-2: upgrade")
+			o.mustDamage("lb-2", "unit", "haproxy")
+			o.PowerOff("lb-2")
+			o.PowerOn("lb-2")
+		}},
+		{"a worker is reinstalled during an upgrade", threeMasters, func(_ *testing.T, o *Operator) {
+			o.toWantedVersion()
+			o.killAfter("upgrade INVENTORY", "cp-2: upgrade")
+			o.Reinstall("w-1")
+		}},
 		{"all hosts move while a master is half joined", Layouts[7], func(t *testing.T, o *Operator) {
 			joiner := o.World.Host(o.AddMaster())
 			hasEtcd := func([]string) bool { return joiner.Files[layout.EtcdManifest].Content != nil }

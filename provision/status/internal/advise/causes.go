@@ -118,7 +118,7 @@ func (c *diagnosis) mendFirst(causes []remedy.Cause) []remedy.Cause {
 	if at < 0 || slices.ContainsFunc(repairs, c.st.Found.Has) {
 		return causes
 	}
-	slices.SortStableFunc(causes[at:], func(a, b remedy.Cause) int { return urgency(b) - urgency(a) })
+	slices.SortStableFunc(causes[at:], func(a, b remedy.Cause) int { return c.urgency(b) - c.urgency(a) })
 	return causes
 }
 
@@ -131,7 +131,7 @@ func (c *diagnosis) mostMastersCanStart(causes []remedy.Cause) bool {
 			continue
 		}
 		masters++
-		lacks := func(cause remedy.Cause) bool { return cause.Host == h.Name && urgency(cause) == lacksSoftware }
+		lacks := func(cause remedy.Cause) bool { return cause.Host == h.Name && c.urgency(cause) == lacksSoftware }
 		if m, _ := c.st.Member(h.Name); m.Role == quorum.Voter && !slices.ContainsFunc(causes, lacks) {
 			sound++
 		}
@@ -146,13 +146,18 @@ const (
 )
 
 // urgency is above 0 for the causes that no interrupted operation repairs by itself.
-func urgency(cause remedy.Cause) int {
-	nodeDaemon := cause.Component == string(diagnose.Kubelet) || cause.Component == string(diagnose.Containerd)
-	lacksFile := cause.Kind == "not-installed" || cause.Kind == string(diagnose.BadConfig)
+func (c *diagnosis) urgency(cause remedy.Cause) int {
+	daemons := []diagnose.Component{diagnose.Kubelet, diagnose.Containerd}
+	if !c.st.Found.Has(gatekeeper.EndpointChange) { // which sets the balancers up itself
+		daemons = append(daemons, diagnose.HAProxy)
+	}
+	isDaemon := slices.Contains(daemons, diagnose.Component(cause.Component))
+	lacksFile := cause.Kind == "not-installed" || cause.Kind == string(diagnose.BadConfig) ||
+		cause.Kind == "stopped" && cause.Component == string(diagnose.HAProxy) // which is left to apply only if it lacks something
 	switch {
 	case cause.Kind == "etcd-quota":
 		return lacksSpace
-	case cause.Kind == string(diagnose.MissingProgram), nodeDaemon && lacksFile && cause.Command == remedy.Apply:
+	case cause.Kind == string(diagnose.MissingProgram), isDaemon && lacksFile && cause.Command == remedy.Apply:
 		return lacksSoftware
 	}
 	return 0
