@@ -140,11 +140,12 @@ func lacksFile(ctx context.Context, k *node.Kit, ih inventory.Host) (bool, error
 	return err == nil && len(seen) < len(paths), err
 }
 
-// hasDeadBalancer reports whether a host that was set up as a balancer runs no HAProxy.
+// hasDeadBalancer reports whether a host that was set up as a balancer runs no HAProxy. An interrupted upgrade
+// also needs it on one that is bare.
 func hasDeadBalancer(ctx context.Context, k *node.Kit) bool {
 	dead, _ := k.Where(ctx, k.Remaining(k.Cluster.Balancers()), func(ctx context.Context, ih inventory.Host, h host.Host) (bool, error) {
 		active, err := system.UnitActive(ctx, h, "haproxy")
-		return err == nil && !active && k.Facts[ih.Name].Balances, err
+		return err == nil && !active && (k.Facts[ih.Name].Balances || k.Admission().Has(gatekeeper.Upgrade)), err
 	})
 	return len(dead) > 0
 }

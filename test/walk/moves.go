@@ -177,7 +177,7 @@ func (o *Operator) Make(m Move) {
 	}
 	err := o.Run(line, file, kill)
 	c, _ := parse(line) // it has run
-	if m.undisturbed() {
+	if idle := m.What == "apply" && err == nil && o.points == 0; m.undisturbed() && !idle { // on a whole cluster, that is all its work
 		o.tally.count(c.kind(m), err == nil && o.points > 0)
 	}
 	changed := err == nil || errors.Is(err, ErrKilled) || o.changed

@@ -115,6 +115,10 @@ func (o *Operator) follow(line string) string {
 		}
 		return line
 	}
+	if bare := toJoinLater.FindStringSubmatch(err.Error()); bare != nil {
+		o.Drop(bare[1])
+		return line
+	}
 	_, run, _ := strings.Cut(err.Error(), "\nrun: ")
 	rebuilds := strings.HasPrefix(line, "ha-install recover") || strings.HasPrefix(line, migrateAddresses)
 	if name := toPowerOff.FindStringSubmatch(run); name != nil && rebuilds {

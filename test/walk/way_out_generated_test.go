@@ -12,6 +12,7 @@ import (
 	"testing"
 
 	"github.com/ha-install/ha-install/provision/status"
+	"github.com/ha-install/ha-install/templates"
 	"github.com/ha-install/ha-install/test/scenario"
 )
 
@@ -28,12 +29,36 @@ func on(l Layout, f func(*Operator)) situation {
 
 // sicknesses meet every state. Each reports false if the cluster could not fall sick in that way.
 var sicknesses = map[string]func(*Operator) bool{
-	"nothing else": func(*Operator) bool { return true },
-	"a worker without its kubelet": func(o *Operator) bool {
-		o.BreakKubelet("w-1")
+	"nothing else":                      func(*Operator) bool { return true },
+	"a full etcd":                       (*Operator).FillEtcd,
+	"a worker without its kubelet":      strikes("w-1", (*Operator).BreakKubelet),
+	"a master without its kubelet":      strikes("cp-2", (*Operator).BreakKubelet),
+	"a balancer without HAProxy's file": strikes("lb-2", breakDaemon("haproxy", "file", templates.HAProxyConfigPath)),
+	"a balancer without keepalived":     strikes("lb-2", breakDaemon("keepalived", "program", "keepalived")),
+	"a dead worker":                     strikes("w-1", (*Operator).PowerOff),
+	"a dead master":                     strikes("cp-2", (*Operator).PowerOff),
+	"a dead balancer":                   strikes("lb-2", (*Operator).PowerOff),
+	"a reinstalled worker":              strikes("w-1", (*Operator).Reinstall),
+	"a reinstalled master":              strikes("cp-2", (*Operator).Reinstall),
+	"a reinstalled balancer":            strikes("lb-2", (*Operator).Reinstall),
+}
+
+func strikes(name string, fault func(*Operator, string)) func(*Operator) bool {
+	return func(o *Operator) bool {
+		fault(o, name)
 		return true
-	},
-	"a full etcd": (*Operator).FillEtcd,
+	}
+}
+
+func breakDaemon(daemon, kind, item string) func(*Operator, string) {
+	return func(o *Operator, name string) {
+		if unit := o.World.Host(name).Units[daemon+".service"]; unit == nil || !unit.Active {
+			_ = o.Damage(name, kind, item) // an interrupted reset may have taken it already
+			return
+		}
+		o.mustDamage(name, kind, item)
+		o.Crash(name, daemon)
+	}
 }
 
 func TestEachStateHasAWayOut(t *testing.T) {
