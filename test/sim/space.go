@@ -6,6 +6,7 @@ import (
 	"net/http"
 	"regexp"
 	"slices"
+	"strings"
 	"strconv"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
@@ -183,7 +184,10 @@ func (s *etcdServer) judgeDefragmentation(m *member) {
 	onMasters := slices.ContainsFunc(up, func(m *member) bool { return w.at(m).Files[haproxyConfig].Content != nil })
 	sick := slices.ContainsFunc(up, func(m *member) bool {
 		h := w.at(m)
-		return !h.apiUp() || onMasters && !h.active(haproxyUnit)
+		unlisted := slices.ContainsFunc(w.sorted(), func(b *Host) bool { // as after an interrupted remove
+			return b.active(haproxyUnit) && !strings.Contains(string(b.Files[haproxyConfig].Content), "server "+m.name+" ")
+		})
+		return !h.apiUp() || onMasters && !h.active(haproxyUnit) || unlisted
 	})
 	alone := (voters < 3 || sick) && len(w.etcd.space.full) > 0 // no drain could succeed, and no API server takes writes
 	serves := func(h *Host) bool { // one whose keepalived is stopped has no VIP, and so no clients
