@@ -332,6 +332,13 @@ func TestAHostReturnsToAnOlderDisk(t *testing.T) {
 			o.fails("certs rotate-ca --finish INVENTORY")
 			o.RevertDisk("cp-1", before)
 		}},
+		{"from before a new VIP, and a rotation would copy its names", threeMasters, func(_ *testing.T, o *Operator) {
+			before := o.World.CopyDisks()
+			o.toOtherVIP()
+			o.must("migrate endpoint INVENTORY")
+			o.RevertDisk("cp-3", before)
+			o.refuses(beginRotation, o.Current(), "on cp-3 lacks", "migrate endpoint")
+		}},
 		{"of a worker, from before a new VIP", threeMasters, missesEndpoint("w-1", 2)},
 		{"of a master, from before a new VIP", threeMasters, missesEndpoint("cp-2", 2)},
 		{"from before a new local port, whose second run was interrupted", Layouts[6], func(_ *testing.T, o *Operator) {
