@@ -6,8 +6,8 @@ import (
 	"net/http"
 	"regexp"
 	"slices"
-	"strings"
 	"strconv"
+	"strings"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
@@ -190,7 +190,7 @@ func (s *etcdServer) judgeDefragmentation(m *member) {
 		return !h.apiUp() || onMasters && !h.active(haproxyUnit) || unlisted
 	})
 	alone := (voters < 3 || sick) && len(w.etcd.space.full) > 0 // no drain could succeed, and no API server takes writes
-	serves := func(h *Host) bool { // one whose keepalived is stopped has no VIP, and so no clients
+	serves := func(h *Host) bool {                              // one whose keepalived is stopped has no VIP, and so no clients
 		return h.active(haproxyUnit) && (h.Units["keepalived.service"] == nil || h.keepalived())
 	}
 	if s.h.apiUp() && !w.out(m.name) && !local && !alone && slices.ContainsFunc(w.sorted(), serves) {

@@ -176,7 +176,7 @@ func (o *Operator) Make(m Move) {
 		kill = Kill{Point: m.Strike, Victim: victim}
 	}
 	err := o.Run(line, file, kill)
-	c, _ := parse(line) // it has run
+	c, _ := parse(line)                                                                     // it has run
 	if idle := m.What == "apply" && err == nil && o.points == 0; m.undisturbed() && !idle { // on a whole cluster, that is all its work
 		o.tally.count(c.kind(m), err == nil && o.points > 0)
 	}
