@@ -190,7 +190,8 @@ func (s *etcdServer) judgeDefragmentation(m *member) {
 		return !h.apiUp() || onMasters && !h.active(haproxyUnit) || unlisted
 	})
 	alone := (voters < 3 || sick) && len(w.etcd.space.full) > 0 // no drain could succeed, and no API server takes writes
-	serves := func(h *Host) bool {                              // one whose keepalived is stopped has no VIP, and so no clients
+	// A balancer whose keepalived is stopped has no VIP, and so no clients.
+	serves := func(h *Host) bool {
 		return h.active(haproxyUnit) && (h.Units["keepalived.service"] == nil || h.keepalived())
 	}
 	if s.h.apiUp() && !w.out(m.name) && !local && !alone && slices.ContainsFunc(w.sorted(), serves) {

@@ -45,10 +45,11 @@ func TestStallsDoNotCountButWaitsDo(t *testing.T) {
 }
 
 func TestATimeoutLeavesOutStalls(t *testing.T) {
-	for slowness, want := range map[time.Duration]time.Duration{1: time.Second, 4: 4 * time.Second} {
+	for slowness, want := range map[int64]time.Duration{1: time.Second, 4: 4 * time.Second} {
 		fakeclock.Run(t, func(t *testing.T) {
 			began := time.Now()
-			ctx, cancel := withTimeout(time.Second, func(d time.Duration) <-chan time.Time { return time.After(slowness * d) })
+			busy := func(d time.Duration) <-chan time.Time { return time.After(time.Duration(slowness) * d) }
+			ctx, cancel := withTimeout(time.Second, busy)
 			defer cancel()
 			<-ctx.Done()
 			if took := time.Since(began); (took - want).Abs() > want/20 {

@@ -176,8 +176,9 @@ func (o *Operator) Make(m Move) {
 		kill = Kill{Point: m.Strike, Victim: victim}
 	}
 	err := o.Run(line, file, kill)
-	c, _ := parse(line)                                                                     // it has run
-	if idle := m.What == "apply" && err == nil && o.points == 0; m.undisturbed() && !idle { // on a whole cluster, that is all its work
+	c, _ := parse(line) // it has run
+	// An apply that finds nothing to do has neither worked nor failed.
+	if idle := m.What == "apply" && err == nil && o.points == 0; m.undisturbed() && !idle {
 		o.tally.count(c.kind(m), err == nil && o.points > 0)
 	}
 	changed := err == nil || errors.Is(err, ErrKilled) || o.changed
