@@ -7,7 +7,6 @@ import (
 	"regexp"
 	"slices"
 	"strconv"
-	"strings"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
@@ -184,17 +183,10 @@ func (s *etcdServer) judgeDefragmentation(m *member) {
 	onMasters := slices.ContainsFunc(up, func(m *member) bool { return w.at(m).Files[haproxyConfig].Content != nil })
 	sick := slices.ContainsFunc(up, func(m *member) bool {
 		h := w.at(m)
-		unlisted := slices.ContainsFunc(w.sorted(), func(b *Host) bool { // as after an interrupted remove
-			return b.active(haproxyUnit) && !strings.Contains(string(b.Files[haproxyConfig].Content), "server "+m.name+" ")
-		})
-		return !h.apiUp() || onMasters && !h.active(haproxyUnit) || unlisted
+		return !h.apiUp() || onMasters && !h.active(haproxyUnit)
 	})
 	alone := (voters < 3 || sick) && len(w.etcd.space.full) > 0 // no drain could succeed, and no API server takes writes
-	// A balancer whose keepalived is stopped has no VIP, and so no clients.
-	serves := func(h *Host) bool {
-		return h.active(haproxyUnit) && (h.Units["keepalived.service"] == nil || h.keepalived())
-	}
-	if s.h.apiUp() && !w.out(m.name) && !local && !alone && slices.ContainsFunc(w.sorted(), serves) {
+	if s.h.apiUp() && !w.out(m.name) && !local && !alone && slices.ContainsFunc(w.sorted(), func(h *Host) bool { return h.active(haproxyUnit) }) {
 		w.accuse("%s was defragmented while balancers sent it clients", m.name)
 	}
 }

@@ -53,17 +53,6 @@ func TestAFullEtcdThatLacksAMember(t *testing.T) {
 			o.mustFill()
 			o.must(disarm)
 		}},
-		{"or a balancer, while the other is out of service", threeMasters, func(_ *testing.T, o *Operator) {
-			o.must("maintenance begin INVENTORY lb-1")
-			o.PowerOff("lb-2")
-			o.mustFill()
-			o.must(disarm)
-		}},
-		{"or only one balancer's entry for a master that leaves", fourMasters, func(_ *testing.T, o *Operator) {
-			o.killAfter("remove INVENTORY cp-4", "lb-1: balancer")
-			o.mustFill()
-			o.must(disarm)
-		}},
 		{"after its removal", threeMasters, func(_ *testing.T, o *Operator) {
 			o.must("remove --force INVENTORY cp-3")
 			o.FillEtcd()

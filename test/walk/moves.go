@@ -177,8 +177,7 @@ func (o *Operator) Make(m Move) {
 	}
 	err := o.Run(line, file, kill)
 	c, _ := parse(line) // it has run
-	// An apply that finds nothing to do has neither worked nor failed.
-	if idle := m.What == "apply" && err == nil && o.points == 0; m.undisturbed() && !idle {
+	if m.undisturbed() {
 		o.tally.count(c.kind(m), err == nil && o.points > 0)
 	}
 	changed := err == nil || errors.Is(err, ErrKilled) || o.changed
