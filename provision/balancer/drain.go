@@ -67,8 +67,19 @@ func Drain(ctx context.Context, s *session.Session, ih inventory.Host, lost ...s
 // Enable ends a master's drain on all balancers. Traffic returns once health checks pass.
 func Enable(ctx context.Context, s *session.Session, ih inventory.Host) error {
 	return s.Each(ctx, balancersOf(s.Cluster, ih, formerViews(ctx, s)), func(ctx context.Context, _ inventory.Host, h host.Host) error {
-		return APIServerBackend.Enable(ctx, h, ih.Name)
+		err := APIServerBackend.Enable(ctx, h, ih.Name)
+		if err != nil && lacks(ctx, h, ih) { // an interrupted remove took it out of this list
+			return nil
+		}
+		return err
 	})
+}
+
+// lacks reports whether a balancer answers, and does not know a master.
+func lacks(ctx context.Context, h host.Host, master inventory.Host) bool {
+	view, err := APIServerBackend.ReadState(ctx, h)
+	_, known := view.Server(master.Name)
+	return err == nil && !known
 }
 
 // balancersOf returns the cluster's balancers, and those of the former ones that know a master.
@@ -195,7 +206,11 @@ func BackendUp(s *session.Session, ih inventory.Host) phase.Check {
 			return err
 		}
 		for _, name := range slices.Sorted(maps.Keys(views)) {
-			if server, _ := views[name].Server(ih.Name); server.State != haproxy.Up {
+			server, known := views[name].Server(ih.Name)
+			if !known {
+				return fmt.Errorf("%s does not know it; ha-install apply adds it", name)
+			}
+			if server.State != haproxy.Up {
 				return fmt.Errorf("on %s it is %s", name, server)
 			}
 		}

@@ -2,6 +2,7 @@ package maintain
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 
@@ -11,6 +12,7 @@ import (
 	"github.com/ha-install/ha-install/provision/etcd"
 	"github.com/ha-install/ha-install/provision/etcddata"
 	"github.com/ha-install/ha-install/provision/gate"
+	"github.com/ha-install/ha-install/provision/haproxy"
 	"github.com/ha-install/ha-install/provision/host"
 	"github.com/ha-install/ha-install/provision/node"
 	"github.com/ha-install/ha-install/provision/phase"
@@ -43,6 +45,8 @@ type disarming struct {
 	absent absences
 	// spares is set if the other masters can serve the clients of one that is blocked.
 	spares bool
+	// listsDiffer is set if they could, but a balancer does not know all of them.
+	listsDiffer bool
 }
 
 func (d disarming) stages(ctx context.Context) ([]phase.Stage, error) {
@@ -52,7 +56,8 @@ func (d disarming) stages(ctx context.Context) ([]phase.Stage, error) {
 	}
 	listed, unread := d.allListed(ctx)
 	works := !d.absent.members && unread == nil && d.allServe(ctx)
-	d.spares = works && listed && len(d.Cluster.ControlPlanes()) >= controlplane.MinMastersToHarden
+	enough := works && len(d.Cluster.ControlPlanes()) >= controlplane.MinMastersToHarden
+	d.spares, d.listsDiffer = enough && listed, enough && !listed
 	stages := []phase.Stage{phase.One(d.compact())}
 	if works {
 		stages = append(stages, phase.One(balancer.ReadmitAll(d.Session)))
@@ -73,7 +78,7 @@ func (d disarming) allServe(ctx context.Context) bool {
 	}) == nil
 }
 
-// allListed reports whether the balancers know each master, without which none can be drained. An interrupted
+// allListed reports whether the balancers know each master, as the drain of a turn demands. An interrupted
 // remove has taken one out of their lists, and after an interrupted migrate endpoint some have no list yet.
 func (d disarming) allListed(ctx context.Context) (bool, error) {
 	balancers := slices.DeleteFunc(slices.Clone(d.Remaining(d.Cluster.Spec.Hosts)), func(ih inventory.Host) bool {
@@ -156,10 +161,32 @@ func (d disarming) freeSpace(ih inventory.Host) []phase.Phase {
 					return err
 				}
 			}
-			return t.Change(ctx, false)
+			if !d.listsDiffer {
+				return t.Change(ctx, false)
+			}
+			err := d.drainWhereSpared(ctx, ih)
+			if err == nil {
+				err = t.Change(ctx, false)
+			}
+			return errors.Join(err, balancer.Enable(ctx, d.Session, ih))
 		},
 		Gate: []phase.Check{d.quorumDespiteAlarms(t.Name + " " + ih.Name)}, GateTimeout: timing.RestartTimeout,
 	}}
+}
+
+// drainWhereSpared drains a master on each balancer that knows it, and has others for its clients.
+func (d disarming) drainWhereSpared(ctx context.Context, master inventory.Host) error {
+	return d.Each(ctx, d.Cluster.Balancers(), func(ctx context.Context, ih inventory.Host, h host.Host) error {
+		view, err := balancer.APIServerBackend.ReadState(ctx, h)
+		if err != nil {
+			return err
+		}
+		views := map[string]haproxy.View{ih.Name: view.Without(d.absent.masters...)}
+		if spared := haproxy.MayDrain(views, master.Name) == nil; !spared {
+			return nil
+		}
+		return balancer.APIServerBackend.Drain(ctx, h, master.Name, timing.DrainExpiry)
+	})
 }
 
 // defragmentUnderAlarm defragments one member under a NOSPACE alarm. Nodes and leaders cannot renew

@@ -48,6 +48,7 @@ func onMembers(verb string, decide decision) session.Workflow {
 func inTurns(w session.Workflow) session.Workflow {
 	open := w.Open
 	w.IncludesRunning = true
+	w.Includes = func(ih inventory.Host) bool { return ih.Role == inventory.RoleLoadBalancer }
 	w.Open = func(ctx context.Context, s *session.Session) (session.Job, error) {
 		job, err := open(ctx, s)
 		decide := job.Begin
@@ -58,6 +59,7 @@ func inTurns(w session.Workflow) session.Workflow {
 				}
 			}
 			goOnWithoutDeadBalancers(ctx, s)
+			goOnWithoutIdleBalancers(ctx, s)
 			return decide(ctx)
 		}
 		return job, err
@@ -112,5 +114,24 @@ func goOnWithoutDeadBalancers(ctx context.Context, s *session.Session) {
 	for _, name := range dead {
 		phase.Tell(ctx, "warning: going on without "+name+", whose HAProxy does not run")
 		s.GoOnWithout(name, "its HAProxy does not run")
+	}
+}
+
+// goOnWithoutIdleBalancers leaves out those that are out of service, unless clients can reach them: an interrupted
+// maintenance may have left keepalived running, and the last balancer is the first to get the VIP back.
+func goOnWithoutIdleBalancers(ctx context.Context, s *session.Session) {
+	balancers := s.Remaining(inventory.DedicatedBalancers(s.Cluster.Balancers()))
+	idle, _ := s.Where(ctx, balancers, func(ctx context.Context, ih inventory.Host, h host.Host) (bool, error) { // the steps report a host that fails
+		if _, out := s.Admission().AbsenceOf(ih.Name); !out {
+			return false, nil
+		}
+		active, err := system.UnitActive(ctx, h, "keepalived")
+		return err == nil && !active, err
+	})
+	if len(idle) == len(balancers) {
+		return
+	}
+	for _, name := range idle {
+		s.GoOnWithout(name, "it is out of service")
 	}
 }

@@ -53,6 +53,18 @@ func TestAFullEtcdThatLacksAMember(t *testing.T) {
 			o.mustFill()
 			o.must(disarm)
 		}},
+		{"or only its line on one balancer, after an interrupted removal", fourMasters, func(_ *testing.T, o *Operator) {
+			o.killAfter("remove INVENTORY cp-4", "lb-1: balancer")
+			o.mustFill()
+			o.must(disarm)
+		}},
+		{"or only a balancer, while the other is half back in service", threeMasters, func(_ *testing.T, o *Operator) {
+			o.must("maintenance begin INVENTORY lb-1")
+			_ = o.Run("ha-install maintenance end INVENTORY lb-1", o.Current(), Kill{Point: 2}) // it is killed
+			o.mustFill()
+			o.PowerOff("lb-2")
+			o.must(disarm)
+		}},
 		{"after its removal", threeMasters, func(_ *testing.T, o *Operator) {
 			o.must("remove --force INVENTORY cp-3")
 			o.FillEtcd()
