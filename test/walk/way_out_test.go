@@ -373,6 +373,14 @@ func TestAMasterMissesTheRollbackOfARestore(t *testing.T) {
 	takeAll(t, rows)
 }
 
+func TestAMasterMovesAgainWhileTheOthersRunKeepalived(t *testing.T) {
+	t.Parallel()
+	takeAll(t, []sequence{{"after an interrupted move of all", Layouts[3], func(_ *testing.T, o *Operator) {
+		o.Make(Move{What: "relocate", Kill: 180})
+		o.Renumber("cp-1")
+	}}})
+}
+
 func TestAHostMovesWhileABalancerIsHalfOutOfService(t *testing.T) {
 	t.Parallel()
 	var rows []sequence

@@ -111,9 +111,9 @@ func updateMember(k *node.Kit, ih inventory.Host) phase.Phase {
 }
 
 // balancers updates the running ones first. Until the VIP's holder advertises to a new address, a keepalived
-// there would take the VIP too.
+// there would take the VIP too. None starts before all are updated, since an interrupted run may have started some.
 func (c *change) balancers(k *node.Kit, stopped []inventory.Host) phase.Stage {
-	var running, held, last []phase.Phase
+	var running, held, starts, last []phase.Phase
 	update := balancer.Update(k, k.Cluster.Balancers())
 	if e := k.EndpointChange(); e != nil && e.Stage == state.EndpointMoving { // the files also bring its new VIP
 		update = phase.Stage{}
@@ -125,7 +125,7 @@ func (c *change) balancers(k *node.Kit, stopped []inventory.Host) phase.Stage {
 		if ih, _ := c.Cluster.HostByName(p.Host); p.Name == "balancer" && hold.HasKeepalived(c.Cluster, ih) && slices.Contains(inventory.HostNames(stopped), p.Host) {
 			start := hold.Release(k.Session, ih, hold.Keepalived)
 			start.Gate, p.Gate = p.Gate, nil
-			held = append(held, p, start)
+			held, starts = append(held, p), append(starts, start)
 		} else if p.Name == "retire" || p.Name == "forget" { // the old holders go when their heirs run, and perhaps before any API server does
 			p.Gate = nil
 			last = append(last, p)
@@ -139,7 +139,7 @@ func (c *change) balancers(k *node.Kit, stopped []inventory.Host) phase.Stage {
 	if len(held) == 0 && k.Cluster.BalancesLocally() { // others go in turn, and one that is left out must not end the turns
 		return update
 	}
-	return phase.Chain(slices.Concat(running, held, last)...)
+	return phase.Chain(slices.Concat(running, held, starts, last)...)
 }
 
 func prove(k *node.Kit, ih inventory.Host) phase.Phase {
