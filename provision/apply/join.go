@@ -13,6 +13,7 @@ import (
 	"github.com/ha-install/ha-install/provision/internal/advice"
 	"github.com/ha-install/ha-install/provision/internal/gatekeeper"
 	"github.com/ha-install/ha-install/provision/internal/rejoin"
+	"github.com/ha-install/ha-install/provision/internal/repoint"
 	"github.com/ha-install/ha-install/provision/node"
 	"github.com/ha-install/ha-install/provision/phase"
 	"github.com/ha-install/ha-install/provision/podnetwork"
@@ -34,10 +35,22 @@ func AfterRepair(ctx context.Context, k *node.Kit) ([]phase.Stage, error) {
 	}
 	limit := k.Admission().Limit
 	if limit == nil {
-		return Stages(k, Hooks{Lacks: lacks}), nil
+		return append(followMasters(ctx, k), Stages(k, Hooks{Lacks: lacks})...), nil
 	}
 	next := "the masters are complete, but " + limit.Text + "\nafterwards, run ha-install apply INVENTORY"
 	return append(joinOnly(k, lacks), phase.One(phase.Announce("unfinished", next, nil))), nil
+}
+
+// followMasters gives the cluster's data the endpoint that the masters serve. They differ if the masters that are
+// left have disks from before a change of the endpoint. No master could join then, and the change needs them all.
+func followMasters(ctx context.Context, k *node.Kit) []phase.Stage {
+	if len(bareMasters(k)) == 0 || k.EndpointChange() != nil {
+		return nil
+	}
+	if from, _ := repoint.Outdated(ctx, k.Session); from == "" { // the next steps wait for an API that does not answer
+		return nil
+	}
+	return []phase.Stage{phase.One(repoint.Data(k.Session, "no master serves the endpoint "))}
 }
 
 // bareMasters includes one whose join was interrupted.

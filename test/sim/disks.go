@@ -35,6 +35,7 @@ func (w *World) Revert(name string, to *Disks) {
 	}
 	if older := h.kubeletServer(); older != server {
 		h.olderServer, damaged = older, true
+		w.mayStrand(server)
 	}
 	h.boots, h.Lost, h.damaged = boots, lost, damaged
 	h.gone, h.secrets = true, nil
@@ -103,9 +104,18 @@ func (h *Host) usesOlderServer() bool {
 	return h.olderServer != "" && h.olderServer == h.kubeletServer()
 }
 
-// cutOffByOlderDisk reports whether that endpoint is gone.
+// mayStrand has the workers' Nodes follow an endpoint that older disks of the masters may take away.
+func (w *World) mayStrand(server string) {
+	for _, h := range w.hosts {
+		if _, master := h.Files[etcdManifest]; !master && server != "" && h.kubeletServer() == server {
+			h.newerServer, h.damaged = server, true
+		}
+	}
+}
+
+// cutOffByOlderDisk reports whether either endpoint is gone.
 func (h *Host) cutOffByOlderDisk() bool {
-	if !h.usesOlderServer() {
+	if !h.usesOlderServer() && (h.newerServer == "" || h.newerServer != h.kubeletServer()) {
 		return false
 	}
 	server, served := h.endpointIn(h.w.up())

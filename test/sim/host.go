@@ -172,6 +172,7 @@ type Host struct {
 
 	damaged       bool                // by Damage
 	olderServer   string              // the endpoint that Revert has given its kubelet back
+	newerServer   string              // the endpoint that Revert has taken from another host
 	takenSettings File                // the haproxy.cfg that Damage has taken
 	missed        []string            // the writes of Write that its data lacks
 	stopped       *contents           // what its data holds instead; nil if it lacks none

@@ -115,6 +115,15 @@ func takeAll(t *testing.T, sequences []sequence) {
 func TestOldInventories(t *testing.T) {
 	t.Parallel()
 	takeAll(t, []sequence{
+		{"in a restore between the two runs of a change of the endpoint", threeMasters, func(t *testing.T, o *Operator) {
+			old, backup := o.Current(), o.Backup()
+			o.toOtherVIP()
+			o.must("migrate endpoint INVENTORY")
+			if err := o.Run("ha-install restore INVENTORY --from "+backup, old, Kill{}); err != nil {
+				t.Fatal(err)
+			}
+			o.must("migrate endpoint --finish INVENTORY")
+		}},
 		{"from before a change of the endpoint", fourMasters, func(t *testing.T, o *Operator) {
 			old := o.Current()
 			o.toOtherVIP()

@@ -341,6 +341,15 @@ func TestAHostReturnsToAnOlderDisk(t *testing.T) {
 		}},
 		{"of a worker, from before a new VIP", threeMasters, missesEndpoint("w-1", 2)},
 		{"of a master, from before a new VIP", threeMasters, missesEndpoint("cp-2", 2)},
+		{"of both masters that are left, from before a new VIP", Layouts[3], func(_ *testing.T, o *Operator) {
+			before := o.World.CopyDisks()
+			o.Make(Move{What: "endpoint", Which: 1})
+			o.RevertDisk("cp-3", before)
+			o.pause()
+			o.RevertDisk("cp-2", before)
+			o.pause()
+			o.Reinstall("cp-1")
+		}},
 		{"from before a new local port, whose second run was interrupted", Layouts[6], func(_ *testing.T, o *Operator) {
 			before := o.World.CopyDisks()
 			o.Make(Move{What: "endpoint", Which: 4})

@@ -1,7 +1,9 @@
 package repoint
 
 import (
+	"cmp"
 	"context"
+	"maps"
 	"net"
 	"slices"
 	"strconv"
@@ -12,12 +14,14 @@ import (
 	"k8s.io/client-go/util/retry"
 
 	"github.com/ha-install/ha-install/inventory"
+	"github.com/ha-install/ha-install/provision/host"
 	"github.com/ha-install/ha-install/provision/internal/update"
 	"github.com/ha-install/ha-install/provision/kube"
 	"github.com/ha-install/ha-install/provision/kubehost"
 	"github.com/ha-install/ha-install/provision/layout"
 	"github.com/ha-install/ha-install/provision/phase"
 	"github.com/ha-install/ha-install/provision/session"
+	"github.com/ha-install/ha-install/provision/state"
 	"github.com/ha-install/ha-install/templates/flannel"
 )
 
@@ -82,20 +86,25 @@ func Stored(ctx context.Context, client *kube.Client) (string, error) {
 
 // Restored follows the restore of a backup that may be older than a change of the endpoint. It
 // edits the pod network in place, because a restore must work without the software that apply renders it from.
-func Restored(s *session.Session) phase.Phase {
+func Restored(s *session.Session) phase.Phase { return Data(s, "the backup has the former endpoint ") }
+
+// Data replaces an endpoint that is Outdated. The notice begins with has, and goes on with that endpoint.
+func Data(s *session.Session, has string) phase.Phase {
+	c := newest(s)
+	to := c.Spec.Endpoint.Address()
 	return phase.Phase{
 		Name: "endpoint",
 		Done: func(ctx context.Context) (bool, error) {
-			from, err := endpointOfBackup(ctx, s)
+			from, err := Outdated(ctx, s)
 			return from == "", err
 		},
 		Do: s.WithAPI(func(ctx context.Context, client *kube.Client) error {
-			from, err := endpointOfBackup(ctx, s)
+			from, err := Outdated(ctx, s)
 			if err != nil || from == "" {
 				return err
 			}
-			phase.Tell(ctx, "the backup has the former endpoint "+from+". kubeadm's ConfigMaps, kube-proxy and the pod network get "+s.Endpoint()+"; check your own workloads for the old address")
-			all := configMaps(s.Cluster, from)
+			phase.Tell(ctx, has+from+". kubeadm's ConfigMaps, kube-proxy and the pod network get "+to+"; check your own workloads for the old address")
+			all := configMaps(c, from)
 			if err := update.ConfigMaps(ctx, client, all[:len(all)-1]...); err != nil {
 				return err
 			}
@@ -103,29 +112,46 @@ func Restored(s *session.Session) phase.Phase {
 				return err
 			}
 			for _, namespace := range Namespaces {
-				if err := retry.RetryOnConflict(retry.DefaultRetry, func() error { return workloads(ctx, client, namespace, from, s.Cluster.Spec.Endpoint) }); err != nil {
+				if err := retry.RetryOnConflict(retry.DefaultRetry, func() error { return workloads(ctx, client, namespace, from, c.Spec.Endpoint) }); err != nil {
 					return err
 				}
 			}
 			return update.ConfigMaps(ctx, client, all...)
 		}),
-		Explain: phase.Explains(phase.Change{Kind: phase.ChangeObject, Name: "kubeadm's ConfigMaps, kube-proxy and the pod network", Text: "for the endpoint " + s.Endpoint()}),
+		Explain: phase.Explains(phase.Change{Kind: phase.ChangeObject, Name: "kubeadm's ConfigMaps, kube-proxy and the pod network", Text: "for the endpoint " + to}),
 	}
 }
 
-// endpointOfBackup returns "" unless the data has another endpoint than the inventory, and the
+// newest returns the inventory with the endpoint to which the cluster has moved. A repair may be given the one from before.
+func newest(s *session.Session) *inventory.Cluster {
+	if e := s.EndpointChange(); e != nil && e.Stage != state.EndpointMoving && s.Cluster.EndpointSettings().Same(e.From) {
+		return cmp.Or(s.Cluster.Former(), s.Cluster)
+	}
+	return s.Cluster
+}
+
+// Outdated returns the endpoint in the cluster's data, if the inventory has another, and at least half of the
 // masters agree with the inventory. One that was only edited must not move anything.
-func endpointOfBackup(ctx context.Context, s *session.Session) (string, error) {
+func Outdated(ctx context.Context, s *session.Session) (string, error) {
+	to := newest(s).Spec.Endpoint.Address()
 	from, err := session.FromAPI(s, Stored)(ctx)
-	if err != nil || from == s.Endpoint() || s.Cluster.IsAdopted() {
+	if err != nil || from == to || s.Cluster.IsAdopted() {
 		return "", err
 	}
-	admin, err := s.On(s.Cluster.ControlPlanes()[0].Name).ReadFile(ctx, kubehost.AdminConf)
-	if err != nil {
+	agrees, err := session.Gather(ctx, s, s.Cluster.ControlPlanes(), func(ctx context.Context, _ inventory.Host, h host.Host) (bool, error) {
+		admin, err := h.ReadFile(ctx, kubehost.AdminConf)
+		if err != nil {
+			return false, err
+		}
+		other, err := Kubeconfig(admin, to, func(string) bool { return true })
+		return other == nil, err
+	})
+	if len(agrees) == 0 { // a master without the file has no say
 		return "", err
 	}
-	if other, err := Kubeconfig(admin, s.Endpoint(), func(string) bool { return true }); other != nil || err != nil {
-		return "", err
+	asked := len(agrees)
+	if maps.DeleteFunc(agrees, func(_ string, yes bool) bool { return !yes }); 2*len(agrees) < asked {
+		return "", nil
 	}
 	return from, nil
 }
