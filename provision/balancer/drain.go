@@ -17,6 +17,7 @@ import (
 	"github.com/ha-install/ha-install/provision/node"
 	"github.com/ha-install/ha-install/provision/phase"
 	"github.com/ha-install/ha-install/provision/session"
+	"github.com/ha-install/ha-install/provision/system"
 	"github.com/ha-install/ha-install/templates"
 	"github.com/ha-install/ha-install/templates/timing"
 )
@@ -198,10 +199,30 @@ func awaitStableAPIServer(ctx context.Context, s *session.Session, ih inventory.
 	}})
 }
 
+// viewsOf is backendViews without the local balancers of other masters that do not run. They send no
+// client anywhere, so a repair that brings a master back need not wait for them.
+func viewsOf(ctx context.Context, s *session.Session, master inventory.Host) (map[string]haproxy.View, error) {
+	views, err := backendViews(ctx, s)
+	if err == nil || !s.Cluster.BalancesLocally() {
+		return views, err
+	}
+	silent := slices.DeleteFunc(watched(s.Cluster), func(ih inventory.Host) bool { _, answers := views[ih.Name]; return answers })
+	needed, unread := s.Where(ctx, silent, func(ctx context.Context, ih inventory.Host, h host.Host) (bool, error) {
+		if ih.Name == master.Name {
+			return true, nil
+		}
+		return system.UnitActive(ctx, h, "haproxy")
+	})
+	if len(needed) > 0 || unread != nil {
+		return nil, err
+	}
+	return views, nil
+}
+
 // BackendUp checks that the master is up on every balancer.
 func BackendUp(s *session.Session, ih inventory.Host) phase.Check {
 	return phase.Check{Name: "the balancers to serve " + ih.Name, Run: func(ctx context.Context) error {
-		views, err := backendViews(ctx, s)
+		views, err := viewsOf(ctx, s, ih)
 		if err != nil {
 			return err
 		}

@@ -10,6 +10,7 @@ import (
 	"github.com/ha-install/ha-install/inventory"
 	"github.com/ha-install/ha-install/provision/kubehost"
 	"github.com/ha-install/ha-install/provision/layout"
+	"github.com/ha-install/ha-install/templates"
 	"github.com/ha-install/ha-install/test/clusters"
 )
 
@@ -373,12 +374,19 @@ func TestAMasterMissesTheRollbackOfARestore(t *testing.T) {
 	takeAll(t, rows)
 }
 
-func TestAMasterMovesAgainWhileTheOthersRunKeepalived(t *testing.T) {
+func TestAMasterMovesBesideTheBalancersOfOthers(t *testing.T) {
 	t.Parallel()
-	takeAll(t, []sequence{{"after an interrupted move of all", Layouts[3], func(_ *testing.T, o *Operator) {
-		o.Make(Move{What: "relocate", Kill: 180})
-		o.Renumber("cp-1")
-	}}})
+	takeAll(t, []sequence{
+		{"that an interrupted move of all has started", Layouts[3], func(_ *testing.T, o *Operator) {
+			o.Make(Move{What: "relocate", Kill: 180})
+			o.Renumber("cp-1")
+		}},
+		{"one of which is local, and lacks its file", Layouts[6], func(_ *testing.T, o *Operator) {
+			breakDaemon("haproxy", "file", templates.HAProxyConfigPath)(o, "cp-1")
+			o.Renumber("cp-3")
+			_ = o.Run(migrateAddresses, o.Current(), Kill{}) // what it leaves is for the way out
+		}},
+	})
 }
 
 func TestAHostMovesWhileABalancerIsHalfOutOfService(t *testing.T) {
