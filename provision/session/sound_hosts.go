@@ -41,12 +41,15 @@ func (r *repair) include(subset *Session) {
 	r.sessions = append(r.sessions, subset)
 }
 
-// leaveOut takes any number of hosts, as long as more than half of the masters remain.
+// leaveOut takes any number of hosts, as long as more than half of the masters remain. A bare one that the run
+// goes on without may be no member, so the quorum gates decide about it.
 func (r *repair) leaveOut(failed map[string]error) bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	cluster, before := r.whole.Cluster, r.whole.LeftOut()
-	masters := cluster.ControlPlanes()
+	masters := slices.DeleteFunc(cluster.ControlPlanes(), func(ih inventory.Host) bool {
+		return before[ih.Name] != nil && slices.Contains(r.whole.Admission().Bare, ih.Name)
+	})
 	remaining := slices.DeleteFunc(r.whole.Remaining(masters), func(ih inventory.Host) bool { return failed[ih.Name] != nil })
 	for name, err := range failed {
 		if before[name] != nil {

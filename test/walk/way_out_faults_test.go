@@ -341,6 +341,13 @@ func TestAHostReturnsToAnOlderDisk(t *testing.T) {
 		}},
 		{"of a worker, from before a new VIP", threeMasters, missesEndpoint("w-1", 2)},
 		{"of a master, from before a new VIP", threeMasters, missesEndpoint("cp-2", 2)},
+		{"from before a move of all hosts, beside a bare master", fourMasters, func(_ *testing.T, o *Operator) {
+			o.Reinstall("cp-1")
+			before := o.World.CopyDisks()
+			o.relocate()
+			o.must(moveHosts)
+			o.RevertDisk("cp-3", before)
+		}},
 		{"of both masters that are left, from before a new VIP", Layouts[3], func(_ *testing.T, o *Operator) {
 			before := o.World.CopyDisks()
 			o.Make(Move{What: "endpoint", Which: 1})

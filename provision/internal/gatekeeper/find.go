@@ -49,6 +49,8 @@ type Found struct {
 	MissedRotation []string
 	// Moved are the masters whose files have another address than the inventory.
 	Moved []string
+	// Bare are the masters that answer, and are not part of the cluster.
+	Bare []string
 }
 
 // Has reports whether the cluster is in a state.
@@ -72,8 +74,10 @@ type finder struct {
 func newFinder(c *inventory.Cluster, r Reading) *finder {
 	f := &finder{Reading: r, c: c, Found: Found{Records: map[string][]byte{}}}
 	for _, ih := range c.ControlPlanes() {
-		if h := r.Hosts[ih.Name]; h.Marker.Established && h.Marker.Cluster == c.Metadata.Name {
+		if h, answers := r.Hosts[ih.Name]; h.Marker.Established && h.Marker.Cluster == c.Metadata.Name {
 			f.masters, f.Applied = append(f.masters, master{ih, h}), f.Applied.Later(h.applied)
+		} else if answers {
+			f.Bare = append(f.Bare, ih.Name)
 		}
 	}
 	return f

@@ -194,10 +194,18 @@ func awayFirst(causes []remedy.Cause) []remedy.Cause {
 	return causes
 }
 
-// lostFirst puts the masters that do not answer, and then those without data, before the others, whose commands need them.
+// lostFirst puts the masters that do not answer, and then those without usable data, before the others, whose commands need them.
 func lostFirst(causes []remedy.Cause) []remedy.Cause {
-	rank := map[string]int{"host-unreachable": -2, "data-missing": -1}
-	slices.SortStableFunc(causes, func(a, b remedy.Cause) int { return rank[a.Kind] - rank[b.Kind] })
+	rank := func(c remedy.Cause) int {
+		switch {
+		case c.Kind == "host-unreachable":
+			return -2
+		case c.Kind == "data-missing", c.Fixes && c.Command.Like(advice.Replace(c.Host)):
+			return -1
+		}
+		return 0
+	}
+	slices.SortStableFunc(causes, func(a, b remedy.Cause) int { return rank(a) - rank(b) })
 	return causes
 }
 
