@@ -7,6 +7,7 @@ import (
 	corev1 "k8s.io/api/core/v1"
 
 	"github.com/ha-install/ha-install/inventory"
+	"github.com/ha-install/ha-install/provision/balancer"
 	"github.com/ha-install/ha-install/provision/etcd"
 	"github.com/ha-install/ha-install/provision/gate"
 	"github.com/ha-install/ha-install/provision/host"
@@ -55,7 +56,7 @@ func findRepairs(ctx context.Context, k *node.Kit, nodes map[string]*corev1.Node
 		return nodes[ih.Name] != nil && kube.NodeState(nodes[ih.Name]) == "Ready"
 	})
 	if k.Admission().Limit != nil {
-		suspects, r.joins = k.Cluster.Nodes(), len(bareMasters(k)) > 0 || hasDeadBalancer(ctx, k)
+		suspects, r.joins = k.Cluster.Nodes(), len(bareMasters(k)) > 0 || hasDeadBalancer(ctx, k) || hasStaleBalancer(ctx, k)
 	}
 	sick := withoutFormerMembers(ctx, k, findSick(ctx, k, suspects))
 	for _, ih := range k.Remaining(k.Cluster.Nodes()) {
@@ -148,6 +149,26 @@ func hasDeadBalancer(ctx context.Context, k *node.Kit) bool {
 		return err == nil && !active && (k.Facts[ih.Name].Balances || k.Admission().Has(gatekeeper.Upgrade)), err
 	})
 	return len(dead) > 0
+}
+
+// hasStaleBalancer reports whether a running HAProxy has other masters than the cluster. No master could be drained there.
+func hasStaleBalancer(ctx context.Context, k *node.Kit) bool {
+	if k.EndpointChange() != nil { // which sets the balancers up itself
+		return false
+	}
+	masters := slices.Sorted(slices.Values(inventory.HostNames(k.Cluster.ControlPlanes())))
+	stale, _ := k.Where(ctx, balancer.Hosts(k.Cluster), func(ctx context.Context, _ inventory.Host, h host.Host) (bool, error) {
+		view, err := balancer.APIServerBackend.ReadState(ctx, h)
+		if err != nil { // it may run with a file that is not ours
+			return system.UnitActive(ctx, h, "haproxy")
+		}
+		var listed []string
+		for _, server := range view.Servers {
+			listed = append(listed, server.Name)
+		}
+		return !slices.Equal(slices.Sorted(slices.Values(listed)), masters), nil
+	})
+	return len(stale) > 0
 }
 
 // mend gives a sick node what its daemons lack, and starts those. It replaces no program that is there.

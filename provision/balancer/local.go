@@ -81,6 +81,8 @@ func ifConfigured(s *session.Session, ih inventory.Host, p phase.Phase) phase.Ph
 		switch ours, local := templates.HAProxyOf(s.Cluster, config); {
 		case !ours:
 			return true, nil
+		case !local && s.Cluster.Former() == nil && ih.Role == inventory.RoleWorker: // it has missed a change, as status says
+			return true, nil
 		case !local && s.Cluster.Former() == nil:
 			return false, &failure.ConflictError{
 				What: "the HAProxy of " + ih.Name + " does not listen at " + s.Endpoint(),

@@ -73,7 +73,11 @@ func backendsUp(s *session.Session, ih inventory.Host, masters []inventory.Host)
 			return err
 		}
 		for _, master := range s.Remaining(masters) {
-			if server, _ := view.Server(master.Name); server.State != haproxy.Up {
+			server, known := view.Server(master.Name)
+			if !known {
+				return fmt.Errorf("%s does not know %s; ha-install apply adds it", ih.Name, master.Name)
+			}
+			if server.State != haproxy.Up {
 				return fmt.Errorf("on %s, %s is %s", ih.Name, master.Name, server)
 			}
 		}

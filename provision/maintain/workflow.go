@@ -8,6 +8,7 @@ import (
 	"github.com/ha-install/ha-install/provision/etcd"
 	"github.com/ha-install/ha-install/provision/failure"
 	"github.com/ha-install/ha-install/provision/host"
+	"github.com/ha-install/ha-install/provision/internal/gatekeeper"
 	"github.com/ha-install/ha-install/provision/layout"
 	"github.com/ha-install/ha-install/provision/node"
 	"github.com/ha-install/ha-install/provision/phase"
@@ -58,6 +59,9 @@ func inTurns(w session.Workflow) session.Workflow {
 					return s.Admission().ShortOfMaster
 				}
 			}
+			if err := useRunningBalancers(s); err != nil {
+				return err
+			}
 			goOnWithoutDeadBalancers(ctx, s)
 			goOnWithoutIdleBalancers(ctx, s)
 			return decide(ctx)
@@ -65,6 +69,19 @@ func inTurns(w session.Workflow) session.Workflow {
 		return job, err
 	}
 	return w
+}
+
+// useRunningBalancers serves an inventory that is ahead of the cluster. Its migration cannot begin while etcd is full.
+func useRunningBalancers(s *session.Session) error {
+	found := s.Admission()
+	if !found.Has(gatekeeper.OtherEndpoint) || found.Applied == nil || s.EndpointChange() != nil {
+		return nil
+	}
+	running, err := found.Applied.Inventory.WithItsEndpoint(s.Cluster)
+	if err == nil {
+		s.Cluster = running
+	}
+	return err
 }
 
 // absences say who takes no part in a run.

@@ -214,7 +214,7 @@ func (r *comeback) finish(ctx context.Context, run *phase.Runner) error {
 	if err := run.Run(ctx, []phase.Stage{phase.Chain(hold.Lift(r.Session, r.Host), r.forget())}); err != nil {
 		return phase.Join(gaps, err)
 	}
-	return fmt.Errorf("the maintenance of %s has ended, but a step has failed\nwhy: %w\nrun: ha-install status INVENTORY, which names the repair", r.Host.Name, gaps)
+	return fmt.Errorf("the maintenance of %s has ended, but a step has failed\nwhy: %w\nrun: ha-install status INVENTORY, which names the repair", r.Host.Name, gatekeeper.NoRefusal(gaps))
 }
 
 // interrupted reports whether the operator, or another one, has ended the run.

@@ -10,6 +10,7 @@ import (
 
 	"github.com/ha-install/ha-install/inventory"
 	"github.com/ha-install/ha-install/provision/host"
+	"github.com/ha-install/ha-install/provision/internal/gatekeeper"
 )
 
 // repair is shared by the session of a workflow with CanSpare and by its subsets, so that a host which
@@ -87,7 +88,7 @@ func (w Workflow) outcome(s *Session) error {
 		return leftOutError(failed)
 	}
 	return fmt.Errorf("%s has finished, but without %s\nwhy: %w\nrun: ha-install status INVENTORY, which names the repair",
-		w.Verb, strings.Join(s.SickHosts(), ", "), joinByHost(failed))
+		w.Verb, strings.Join(s.SickHosts(), ", "), gatekeeper.NoRefusal(joinByHost(failed)))
 }
 
 // Repairs reports whether the running workflow has CanSpare.

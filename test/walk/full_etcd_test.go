@@ -72,3 +72,20 @@ func TestAFullEtcdThatLacksAMember(t *testing.T) {
 		}},
 	})
 }
+
+func TestAFullEtcdIsFreedWithAnInventoryThatIsAhead(t *testing.T) {
+	t.Parallel()
+	var rows []sequence
+	for _, l := range []Layout{threeMasters, Layouts[3], Layouts[6]} {
+		for which, mode := range []string{"local", "masters"} {
+			rows = append(rows, sequence{l.String() + ", on the way to " + mode, l, func(_ *testing.T, o *Operator) {
+				running := o.Current()
+				moveEndpoint(o, Move{Which: which})
+				o.mustFill()
+				o.must(disarm)
+				o.use(running)
+			}})
+		}
+	}
+	takeAll(t, rows)
+}

@@ -16,7 +16,7 @@ var (
 	toUnlist       = regexp.MustCompile(`delete (.*?) from the inventory`)
 	toDelete       = regexp.MustCompile(`kubectl delete node((?: (?:cp|w)-\d+)+)`)
 	needsAllNodes  = regexp.MustCompile(` (--finish|rotate-ca|migrate network|migrate endpoint)`)
-	toJoinLater    = regexp.MustCompile(`no running cluster yet: (w-\d+)\nwhy: .*\nrun: remove them from the inventory for now`)
+	toJoinLater    = regexp.MustCompile(`no running cluster yet: ((?:cp|w)-\d+)\nwhy: .*\nrun: remove them from the inventory for now`)
 	moreFlags      = regexp.MustCompile(`the same command with (--lost \S+|--accept-data-loss|--way backup)`)
 	toPowerOff     = regexp.MustCompile(`power off (\S+) instead`)
 )

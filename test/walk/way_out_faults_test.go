@@ -348,6 +348,20 @@ func TestAHostReturnsToAnOlderDisk(t *testing.T) {
 			o.must(moveHosts)
 			o.RevertDisk("cp-3", before)
 		}},
+		{"of a worker, from before a new local port, that then goes out of service", Layouts[5], func(t *testing.T, o *Operator) {
+			missesEndpoint("w-1", 4)(t, o)
+			o.must("maintenance begin INVENTORY w-1")
+			o.AddMaster()
+			o.must("apply INVENTORY")
+		}},
+		{"of a balancer, from before a join, during an upgrade", threeMasters, func(_ *testing.T, o *Operator) {
+			before := o.World.CopyDisks()
+			o.AddMaster()
+			o.must("apply INVENTORY")
+			o.toWantedVersion()
+			o.killAfter("upgrade INVENTORY", "cp-2: upgrade")
+			o.RevertDisk("lb-2", before)
+		}},
 		{"of both masters that are left, from before a new VIP", Layouts[3], func(_ *testing.T, o *Operator) {
 			before := o.World.CopyDisks()
 			o.Make(Move{What: "endpoint", Which: 1})

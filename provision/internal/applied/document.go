@@ -90,6 +90,18 @@ func (d Document) Masters() map[string]string {
 	return all
 }
 
+// WithItsEndpoint returns a copy of c with the document's endpoint and balancers.
+func (d Document) WithItsEndpoint(c *inventory.Cluster) (*inventory.Cluster, error) {
+	var settings inventory.EndpointSettings
+	data, err := json.Marshal(d.spec())
+	if err == nil {
+		err = json.Unmarshal(data, &settings)
+	}
+	other := *c
+	other.Spec.Endpoint, other.Spec.LoadBalancer = settings.Endpoint, settings.LoadBalancer
+	return &other, err
+}
+
 // comparable leaves out what differs between two operators of one cluster: how they log in, and where
 // their software and CA files are. It keys hosts, groups and addons by name.
 func (d Document) comparable() map[string]any {

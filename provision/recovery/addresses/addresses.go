@@ -7,14 +7,12 @@ package addresses
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"slices"
 
 	"github.com/ha-install/ha-install/inventory"
 	"github.com/ha-install/ha-install/provision/apply"
 	"github.com/ha-install/ha-install/provision/balancer"
-	"github.com/ha-install/ha-install/provision/failure"
 	"github.com/ha-install/ha-install/provision/gate"
 	"github.com/ha-install/ha-install/provision/host"
 	"github.com/ha-install/ha-install/provision/internal/gatekeeper"
@@ -156,12 +154,8 @@ func (c *change) finish(ctx context.Context, run *phase.Runner) error {
 	if err := run.Run(ctx, c.tidy()); err != nil || !c.applies() {
 		return err
 	}
-	err := c.applyRest(ctx, run)
-	if errors.As(err, new(*failure.ConflictError)) {
-		err = errors.New(err.Error()) // no refusal: the hosts have changed
-	}
-	if err != nil {
-		return fmt.Errorf("the cluster runs at its new addresses, but needs ha-install apply INVENTORY: %w", err)
+	if err := c.applyRest(ctx, run); err != nil {
+		return fmt.Errorf("the cluster runs at its new addresses, but needs ha-install apply INVENTORY: %w", gatekeeper.NoRefusal(err))
 	}
 	return nil
 }

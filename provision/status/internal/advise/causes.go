@@ -153,6 +153,7 @@ func (c *diagnosis) urgency(cause remedy.Cause) int {
 	}
 	isDaemon := slices.Contains(daemons, diagnose.Component(cause.Component))
 	lacksFile := cause.Kind == "not-installed" || cause.Kind == string(diagnose.BadConfig) ||
+		cause.Kind == "backend" ||
 		cause.Kind == "stopped" && cause.Component == string(diagnose.HAProxy) // which is left to apply only if it lacks something
 	switch {
 	case cause.Kind == "etcd-quota":
@@ -385,8 +386,7 @@ func (c *diagnosis) backendCauses(h facts.Host) []remedy.Cause {
 	}
 	for _, master := range c.st.Hosts {
 		if _, there := h.Backend.Server(master.Name); !there && master.Role == inventory.RoleControlPlane {
-			cause.Text = fmt.Sprintf("%s: HAProxy lacks the backend %s", h.Name, master.Name)
-			return []remedy.Cause{cause.FixedBy(remedy.Apply)}
+			return []remedy.Cause{lacksBackend(h, master.Name)}
 		}
 	}
 	return nil

@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"github.com/ha-install/ha-install/provision/internal/declared"
+	"github.com/ha-install/ha-install/provision/internal/gatekeeper"
 	"github.com/ha-install/ha-install/provision/status/internal/facts"
 	"github.com/ha-install/ha-install/provision/status/internal/judge"
 	"github.com/ha-install/ha-install/provision/status/internal/remedy"
@@ -40,7 +41,29 @@ func (c *diagnosis) staleBalancerCauses() []remedy.Cause {
 			return []remedy.Cause{cause}
 		}
 	}
+	return c.undrainableCauses()
+}
+
+// undrainableCauses is a working master that a balancer lacks, while an operation is unfinished that would drain it.
+func (c *diagnosis) undrainableCauses() []remedy.Cause {
+	if len(c.interruptedCause()) == 0 || c.st.Found.Has(gatekeeper.EndpointChange) {
+		return nil
+	}
+	for _, h := range c.st.Hosts {
+		if h.Backend == nil || h.LocalBalancer || c.st.OutOfService(h.Name) {
+			continue
+		}
+		for _, master := range c.st.Hosts {
+			if _, there := h.Backend.Server(master.Name); !there && c.servesAPI(master.Name) {
+				return []remedy.Cause{lacksBackend(h, master.Name)}
+			}
+		}
+	}
 	return nil
+}
+
+func lacksBackend(h facts.Host, master string) remedy.Cause {
+	return remedy.Cause{Kind: "backend", Host: h.Name, Component: "haproxy", Text: h.Name + ": HAProxy lacks the backend " + master}.FixedBy(remedy.Apply)
 }
 
 // cutOffBalancerCauses are the API servers that work, but not for some nodes.
