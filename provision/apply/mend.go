@@ -56,7 +56,7 @@ func findRepairs(ctx context.Context, k *node.Kit, nodes map[string]*corev1.Node
 		return nodes[ih.Name] != nil && kube.NodeState(nodes[ih.Name]) == "Ready"
 	})
 	if k.Admission().Limit != nil {
-		suspects, r.joins = k.Cluster.Nodes(), len(bareMasters(k)) > 0 || hasDeadBalancer(ctx, k) || hasStaleBalancer(ctx, k)
+		suspects, r.joins = k.Cluster.Nodes(), len(bareMasters(k)) > 0 || len(deadBalancers(ctx, k)) > 0 || hasStaleBalancer(ctx, k)
 	}
 	sick := withoutFormerMembers(ctx, k, findSick(ctx, k, suspects))
 	for _, ih := range k.Remaining(k.Cluster.Nodes()) {
@@ -80,9 +80,15 @@ func findRepairs(ctx context.Context, k *node.Kit, nodes map[string]*corev1.Node
 	if k.Admission().Has(gatekeeper.Upgrade) { // the inventory's images may not be those of a master's manifests
 		return r
 	}
-	for _, ih := range withStoppedPods(ctx, k) {
+	stopped := withStoppedPods(ctx, k)
+	for _, ih := range withoutImages(ctx, k, stopped) {
 		if !slices.Contains(inventory.HostNames(sick), ih.Name) {
 			r.steps = append(r.steps, phase.One(renamed(node.Images(k, ih))))
+		}
+	}
+	if len(stopped) > 0 && len(k.Admission().Findings) == 0 { // upgrade may have to repair those, and needs every balancer
+		for _, ih := range deadBalancers(ctx, k) {
+			r.steps = append(r.steps, phase.One(renamed(balancer.Configure(k, ih))))
 		}
 	}
 	return r
@@ -141,14 +147,15 @@ func lacksFile(ctx context.Context, k *node.Kit, ih inventory.Host) (bool, error
 	return err == nil && len(seen) < len(paths), err
 }
 
-// hasDeadBalancer reports whether a host that was set up as a balancer runs no HAProxy. An interrupted upgrade
+// deadBalancers returns the hosts that were set up as balancers, and run no HAProxy. An interrupted upgrade
 // also needs it on one that is bare.
-func hasDeadBalancer(ctx context.Context, k *node.Kit) bool {
-	dead, _ := k.Where(ctx, k.Remaining(k.Cluster.Balancers()), func(ctx context.Context, ih inventory.Host, h host.Host) (bool, error) {
+func deadBalancers(ctx context.Context, k *node.Kit) []inventory.Host {
+	balancers := k.Remaining(k.Cluster.Balancers())
+	dead, _ := k.Where(ctx, balancers, func(ctx context.Context, ih inventory.Host, h host.Host) (bool, error) {
 		active, err := system.UnitActive(ctx, h, "haproxy")
 		return err == nil && !active && (k.Facts[ih.Name].Balances || k.Admission().Has(gatekeeper.Upgrade)), err
 	})
-	return len(dead) > 0
+	return slices.DeleteFunc(balancers, func(ih inventory.Host) bool { return !slices.Contains(dead, ih.Name) })
 }
 
 // hasStaleBalancer reports whether a running HAProxy has other masters than the cluster. No master could be drained there.
@@ -184,13 +191,17 @@ func renamed(p phase.Phase) phase.Phase {
 	return p
 }
 
-// withStoppedPods returns the masters on which a static pod has no process, and an image is missing.
+// withStoppedPods returns the masters on which a static pod has no process.
 func withStoppedPods(ctx context.Context, k *node.Kit) []inventory.Host {
 	return whose(ctx, k, k.Cluster.ControlPlanes(), func(ctx context.Context, ih inventory.Host, h host.Host) (bool, error) {
 		pods, err := staticpod.Read(phase.Reusing(ctx), h, ih)
-		if err != nil || len(pods.Down()) == 0 {
-			return false, err
-		}
+		return err == nil && len(pods.Down()) > 0, err
+	})
+}
+
+// withoutImages returns those of the nodes on which an image is missing.
+func withoutImages(ctx context.Context, k *node.Kit, nodes []inventory.Host) []inventory.Host {
+	return whose(ctx, k, nodes, func(ctx context.Context, ih inventory.Host, h host.Host) (bool, error) {
 		if runs, err := system.UnitActive(ctx, h, "containerd"); err != nil || !runs { // ctr would wait for it
 			return false, err
 		}

@@ -47,6 +47,9 @@ func (rc *recovery) assessInterrupted(f *recoverFacts) {
 		}
 	}
 	if served && !serves && !f.quorum {
+		for i, m := range f.masters { // data from before it would undo the run, if its revision is higher
+			f.masters[i].returned = m.data && slices.Contains(forgot, m.name) && !rc.note.CreatedDataOn(rc.seen[m.name])
+		}
 		return // The new cluster served and then lost quorum, so it is the one to recover.
 	}
 	f.interrupted, f.stuck, f.emptied = true, stuck, emptied

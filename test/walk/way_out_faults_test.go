@@ -42,6 +42,10 @@ func TestASecondFaultMeetsAnOperation(t *testing.T) {
 				o.t.Fatal(err)
 			}
 		}},
+		{"a master loses a manifest, and a balancer its file", threeMasters, func(_ *testing.T, o *Operator) {
+			delete(o.World.Host("cp-2").Files, layout.APIServerManifest)
+			losesHAProxy(o, "lb-1")
+		}},
 		{"the survivor dies with the only backup of its snapshot", threeMasters, func(_ *testing.T, o *Operator) {
 			o.Backup()
 			o.relocate()
@@ -361,6 +365,14 @@ func TestAHostReturnsToAnOlderDisk(t *testing.T) {
 			o.toWantedVersion()
 			o.killAfter("upgrade INVENTORY", "cp-2: upgrade")
 			o.RevertDisk("lb-2", before)
+		}},
+		{"with the data from before a restore that has begun to serve", threeMasters, func(_ *testing.T, o *Operator) {
+			backup := o.Backup()
+			o.must("etcd defragment --all INVENTORY") // the tenant writes meanwhile
+			before := o.World.CopyDisks()
+			o.killAfter("restore INVENTORY --from "+backup, "cp-1: start-api")
+			o.Reinstall("cp-2")
+			o.RevertDisk("cp-3", before)
 		}},
 		{"of both masters that are left, from before a new VIP", Layouts[3], func(_ *testing.T, o *Operator) {
 			before := o.World.CopyDisks()
