@@ -49,8 +49,16 @@ func secondRun(verb string) func(*Operator, Move) string {
 	}
 }
 
+// applyAgain mostly makes its own occasion, because on a sound cluster apply has nothing to do.
+func applyAgain(o *Operator, m Move) string {
+	if name := o.masterOf(m); m.Item%3 > 0 && !o.World.Host(name).Off() && !o.Current().IsAdopted() {
+		_ = o.Damage(name, "file", "/etc/modules-load.d/ha-install.conf") // a bare host lacks it already
+	}
+	return "ha-install apply INVENTORY"
+}
+
 var moves = map[string]move{
-	"apply":              {2, 20, verb("apply INVENTORY")},
+	"apply":              {2, 20, applyAgain},
 	"join":               {2, 60, func(o *Operator, _ Move) string { o.AddMaster(); return "ha-install apply INVENTORY" }},
 	"remove":             {4, 35, func(o *Operator, m Move) string { return "ha-install remove INVENTORY " + o.masterOf(m) }},
 	"replace":            {3, 70, replace},
