@@ -88,7 +88,9 @@ func findRepairs(ctx context.Context, k *node.Kit, nodes map[string]*corev1.Node
 	}
 	if len(stopped) > 0 && len(k.Admission().Findings) == 0 { // upgrade may have to repair those, and needs every balancer
 		for _, ih := range deadBalancers(ctx, k) {
-			r.steps = append(r.steps, phase.One(renamed(balancer.Configure(k, ih))))
+			if !slices.Contains(inventory.HostNames(sick), ih.Name) {
+				r.steps = append(r.steps, phase.Chain(renamed(node.InstallSoftware(k, ih)), renamed(balancer.Configure(k, ih))))
+			}
 		}
 	}
 	return r

@@ -42,9 +42,22 @@ func TestASecondFaultMeetsAnOperation(t *testing.T) {
 				o.t.Fatal(err)
 			}
 		}},
-		{"a master loses a manifest, and a balancer its file", threeMasters, func(_ *testing.T, o *Operator) {
+		{"a master loses a manifest, and a balancer its program", threeMasters, func(_ *testing.T, o *Operator) {
 			delete(o.World.Host("cp-2").Files, layout.APIServerManifest)
 			losesHAProxy(o, "lb-1")
+		}},
+		{"one master loses its balancer, and the next does not start containerd", Layouts[6], func(_ *testing.T, o *Operator) {
+			breakDaemon("haproxy", "file", templates.HAProxyConfigPath)(o, "cp-2")
+			o.mustDamage("cp-3", "unit", "containerd")
+			o.PowerOff("cp-3")
+			o.PowerOn("cp-3")
+		}},
+		{"a worker dies, whose cordon a restore brings back", Layouts[3], func(_ *testing.T, o *Operator) {
+			o.must("maintenance begin INVENTORY w-1")
+			backup := o.Backup()
+			o.must("maintenance end INVENTORY w-1")
+			o.killAfter("restore INVENTORY --from "+backup, "cp-1: stop")
+			o.PowerOff("w-1")
 		}},
 		{"the survivor dies with the only backup of its snapshot", threeMasters, func(_ *testing.T, o *Operator) {
 			o.Backup()

@@ -38,7 +38,8 @@ func (f Found) StaleCordon(c *inventory.Cluster, n corev1.Node) bool {
 		return !f.Has(Shutdown)
 	case MaintenanceCordon:
 		_, out := f.AbsenceOf(n.Name)
-		return listed && !out
+		recorded := slices.ContainsFunc(f.Maintenance.Hosts, func(a Absence) bool { return a.Host == n.Name })
+		return listed && !out || !recorded && f.Maintenance.Serial > 0 // the record also has hosts that this inventory lacks
 	default:
 		states, ours := turnCordons[by]
 		return listed && ours && !slices.ContainsFunc(states, f.Has)

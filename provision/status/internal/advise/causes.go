@@ -83,7 +83,7 @@ func (c *diagnosis) masterCauses() (all []remedy.Cause) {
 		all = append(all, remedy.Cause{Kind: "operation-running", Text: "an operation is running: " + r.Holder.String()}.
 			ShownBy(advice.New("ha-install history INVENTORY"), "Wait until it ends. It may have stopped components on purpose."))
 	}
-	masters := slices.Concat(c.memberCauses(), lostFirst(c.hostCauses(inventory.RoleControlPlane)))
+	masters := slices.Concat(c.memberCauses(), c.lostFirst(c.hostCauses(inventory.RoleControlPlane)))
 	switch {
 	case len(all) > 0:
 		return append(all, masters...)
@@ -195,13 +195,16 @@ func awayFirst(causes []remedy.Cause) []remedy.Cause {
 	return causes
 }
 
-// lostFirst puts the masters that do not answer, and then those without usable data, before the others, whose commands need them.
-func lostFirst(causes []remedy.Cause) []remedy.Cause {
-	rank := func(c remedy.Cause) int {
-		switch {
-		case c.Kind == "host-unreachable":
+// lostFirst puts the masters that do not answer, then those without usable data, and then the other dead voters first.
+// The commands for the rest need them.
+func (c *diagnosis) lostFirst(causes []remedy.Cause) []remedy.Cause {
+	rank := func(cause remedy.Cause) int {
+		switch m, _ := c.st.Member(cause.Host); {
+		case cause.Kind == "host-unreachable":
+			return -3
+		case cause.Kind == "data-missing", cause.Fixes && cause.Command.Like(advice.Replace(cause.Host)):
 			return -2
-		case c.Kind == "data-missing", c.Fixes && c.Command.Like(advice.Replace(c.Host)):
+		case m.Role == quorum.Voter && m.State == quorum.MemberDead:
 			return -1
 		}
 		return 0
