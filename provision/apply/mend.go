@@ -160,8 +160,12 @@ func deadBalancers(ctx context.Context, k *node.Kit) []inventory.Host {
 	return slices.DeleteFunc(balancers, func(ih inventory.Host) bool { return !slices.Contains(dead, ih.Name) })
 }
 
-// hasStaleBalancer reports whether a running HAProxy has other masters than the cluster. No master could be drained there.
+// hasStaleBalancer reports whether a running HAProxy has other masters than the cluster, so that none could be drained
+// there, or a keepalived has another VIP.
 func hasStaleBalancer(ctx context.Context, k *node.Kit) bool {
+	if len(k.Admission().MissedVIP) > 0 {
+		return true
+	}
 	if k.EndpointChange() != nil { // which sets the balancers up itself
 		return false
 	}

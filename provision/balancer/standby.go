@@ -8,9 +8,11 @@ import (
 	"github.com/ha-install/ha-install/inventory"
 	"github.com/ha-install/ha-install/provision/gate"
 	"github.com/ha-install/ha-install/provision/haproxy"
+	"github.com/ha-install/ha-install/provision/internal/gatekeeper"
 	"github.com/ha-install/ha-install/provision/phase"
 	"github.com/ha-install/ha-install/provision/session"
 	"github.com/ha-install/ha-install/provision/system"
+	"github.com/ha-install/ha-install/templates"
 )
 
 // ReleaseVIP stops keepalived, which hands the VIP to another balancer at once.
@@ -52,6 +54,9 @@ func StandbyReady(s *session.Session, ih inventory.Host, masters []inventory.Hos
 			}
 			err := gate.UnitActive(s, other, "keepalived").Run(ctx)
 			if err == nil {
+				err = requireVIP(ctx, s, other)
+			}
+			if err == nil {
 				err = backendsUp(s, other, masters).Run(ctx)
 			}
 			if err == nil {
@@ -64,6 +69,18 @@ func StandbyReady(s *session.Session, ih inventory.Host, masters []inventory.Hos
 		}
 		return fmt.Errorf("none can take %s: %w", s.Cluster.Spec.LoadBalancer.VIP, phase.Join(seen...))
 	}}
+}
+
+// requireVIP reads the file again, because this run may have written it.
+func requireVIP(ctx context.Context, s *session.Session, ih inventory.Host) error {
+	if !slices.Contains(s.Admission().MissedVIP, ih.Name) {
+		return nil
+	}
+	config, err := s.On(ih.Name).ReadFile(ctx, templates.KeepalivedPath)
+	if err == nil && !gatekeeper.NamesVIP(config, s.Cluster.Spec.LoadBalancer.VIP) {
+		err = fmt.Errorf("the keepalived of %s has another VIP; ha-install apply corrects it", ih.Name)
+	}
+	return err
 }
 
 func backendsUp(s *session.Session, ih inventory.Host, masters []inventory.Host) phase.Check {

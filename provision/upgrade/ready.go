@@ -262,12 +262,22 @@ func (u *clusterUpgrade) balancersRun() phase.Check {
 			runs, err := system.UnitActive(ctx, h, "haproxy")
 			return !runs, err
 		})
-		if err != nil || len(stopped) == 0 {
+		missed := u.Admission().MissedVIP
+		if err != nil || len(stopped)+len(missed) == 0 {
 			return err
 		}
 		run := "set spec.kubernetes.version to " + u.nodes[u.order[0].Name].kubelet + ", and run ha-install apply INVENTORY; then upgrade again"
-		if u.Admission().Has(gatekeeper.Upgrade) { // apply would refuse
+		switch resumes := u.Admission().Has(gatekeeper.Upgrade); {
+		case resumes && len(stopped) > 0:
 			run = "there as root: systemctl start haproxy keepalived; then the same command again"
+		case resumes:
+			run = "ha-install apply INVENTORY, which repairs that; then the same command again"
+		}
+		if len(stopped) == 0 {
+			return phase.Final(&failure.ConflictError{
+				What: "the keepalived of " + strings.Join(missed, ", ") + " lacks the VIP " + u.Cluster.Spec.LoadBalancer.VIP,
+				Why:  "the API would be cut off while another balancer restarts", Run: run,
+			})
 		}
 		return phase.Final(&failure.ConflictError{What: "HAProxy does not run on " + strings.Join(stopped, ", "), Why: "each master leaves every balancer for its restart", Run: run})
 	}}

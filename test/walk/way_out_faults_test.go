@@ -387,6 +387,25 @@ func TestAHostReturnsToAnOlderDisk(t *testing.T) {
 			o.Reinstall("cp-2")
 			o.RevertDisk("cp-3", before)
 		}},
+		{"of a balancer, from before a new VIP, and an upgrade begins", threeMasters, func(t *testing.T, o *Operator) {
+			missesEndpoint("lb-1", 2)(t, o)
+			running := o.Current()
+			o.toWantedVersion()
+			o.refuses("upgrade INVENTORY", o.Current(), "lb-1 lacks the VIP")
+			o.use(running)
+		}},
+		{"of a balancer, from before a new VIP, during an upgrade", threeMasters, func(_ *testing.T, o *Operator) {
+			before := o.World.CopyDisks()
+			o.Make(Move{What: "endpoint", Which: 2})
+			o.must("migrate endpoint --finish INVENTORY")
+			o.toWantedVersion()
+			o.killAfter("upgrade INVENTORY", "cp-2: upgrade")
+			o.RevertDisk("lb-1", before)
+		}},
+		{"of a balancer, from before a new VIP, and the other is to reboot", threeMasters, func(t *testing.T, o *Operator) {
+			missesEndpoint("lb-1", 2)(t, o)
+			_ = o.Run("ha-install reboot INVENTORY", o.Current(), Kill{}) // it may refuse
+		}},
 		{"of both masters that are left, from before a new VIP", Layouts[3], func(_ *testing.T, o *Operator) {
 			before := o.World.CopyDisks()
 			o.Make(Move{What: "endpoint", Which: 1})

@@ -47,6 +47,8 @@ type Found struct {
 	StrayMaintenance []string
 	// MissedRotation are the masters that have CAs which the others have replaced, as after a return to an older disk.
 	MissedRotation []string
+	// MissedVIP are the balancers whose keepalived lacks the VIP that the others have, likewise.
+	MissedVIP []string
 	// Moved are the masters whose files have another address than the inventory.
 	Moved []string
 	// Bare are the masters that answer, and are not part of the cluster.
@@ -95,6 +97,7 @@ func Find(c *inventory.Cluster, r Reading, without ...inventory.Host) Found {
 		f.reset()
 		f.rotation()
 		f.missedRotation()
+		f.missedVIP()
 		f.endpointChange()
 		f.network()
 		f.reboot()

@@ -41,6 +41,11 @@ func (c *diagnosis) staleBalancerCauses() []remedy.Cause {
 			return []remedy.Cause{cause}
 		}
 	}
+	for _, name := range c.st.Found.MissedVIP {
+		if !c.st.IsMaster(name) && !c.st.OutOfService(name) { // a master has missed more, and its own cause says so
+			return []remedy.Cause{remedy.Cause{Kind: "backend", Host: name, Component: "keepalived", Text: judge.MissedVIPText(name)}.FixedBy(remedy.Apply)}
+		}
+	}
 	return c.undrainableCauses()
 }
 

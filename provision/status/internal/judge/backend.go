@@ -51,3 +51,17 @@ func (c *evaluation) checkFrontends(h facts.Host) {
 		}
 	}
 }
+
+// MissedVIPText describes a balancer of gatekeeper.Found.MissedVIP.
+func MissedVIPText(name string) string {
+	return name + ": its keepalived lacks the VIP of the other balancers, so it could not take over"
+}
+
+// missedVIP says nothing while a run has the lock: it changes the balancers one at a time.
+func (c *evaluation) missedVIP() {
+	for _, name := range c.st.Found.MissedVIP {
+		if len(c.st.Running) == 0 && !c.st.OutOfService(name) {
+			c.problem("%s", MissedVIPText(name))
+		}
+	}
+}

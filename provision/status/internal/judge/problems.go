@@ -65,6 +65,7 @@ func Cluster(st *facts.Cluster) Verdict {
 	c.changeLog()
 	c.renewals()
 	c.unfinished()
+	c.missedVIP()
 	c.cordons()
 	if st.LeaderErr != "" {
 		c.problem("leaders: %s", st.LeaderErr)
