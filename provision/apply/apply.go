@@ -51,7 +51,7 @@ func WorkflowWith(o Options) session.Workflow {
 			Begin:        first.begin,
 			Safe:         func() bool { return first.urgent.joins || len(first.urgent.steps) > 0 },
 			KeepsMasters: func() bool { return len(bareMasters(k)) == 0 },
-			Stages:       func() []phase.Stage { return append(first.urgent.stages(), ownStages(first, o, missing)...) },
+			Stages:       func() []phase.Stage { return first.urgent.before(ownStages(first, o, missing)) },
 			Inputs:       k.PlanInputs,
 		}, err
 	}}

@@ -2,6 +2,8 @@ package apply
 
 import (
 	"context"
+	"errors"
+	"fmt"
 	"slices"
 
 	corev1 "k8s.io/api/core/v1"
@@ -9,6 +11,7 @@ import (
 	"github.com/ha-install/ha-install/inventory"
 	"github.com/ha-install/ha-install/provision/balancer"
 	"github.com/ha-install/ha-install/provision/etcd"
+	"github.com/ha-install/ha-install/provision/failure"
 	"github.com/ha-install/ha-install/provision/gate"
 	"github.com/ha-install/ha-install/provision/host"
 	"github.com/ha-install/ha-install/provision/internal/gatekeeper"
@@ -32,11 +35,26 @@ type repairs struct {
 	joins bool          // a limited run needs the steps of joinOnly, which also set the balancers up
 }
 
-func (r repairs) stages() []phase.Stage {
+// before returns the repairs, and then the usual steps. What those refuse no longer finds the cluster unchanged.
+func (r repairs) before(usual []phase.Stage) []phase.Stage {
 	if len(r.steps) == 0 {
-		return nil
+		return usual
 	}
-	return []phase.Stage{phase.Together(r.steps...)}
+	for _, stage := range usual {
+		for _, p := range stage.Phases {
+			for i, check := range p.Gate {
+				p.Gate[i].Run = func(ctx context.Context) error { return afterRepairs(check.Run(ctx)) }
+			}
+		}
+	}
+	return append([]phase.Stage{phase.Together(r.steps...)}, usual...)
+}
+
+func afterRepairs(err error) error {
+	if !errors.As(err, new(*failure.ConflictError)) {
+		return err
+	}
+	return phase.Final(fmt.Errorf("repaired the hosts, but %w", gatekeeper.NoRefusal(err)))
 }
 
 // otherNetwork reports whether the run is limited by an inventory that is ahead of the cluster's network.

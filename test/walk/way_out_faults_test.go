@@ -59,6 +59,19 @@ func TestASecondFaultMeetsAnOperation(t *testing.T) {
 			o.killAfter("restore INVENTORY --from "+backup, "cp-1: stop")
 			o.PowerOff("w-1")
 		}},
+		{"a worker does not start containerd after its reboot", threeMasters, func(_ *testing.T, o *Operator) {
+			o.killAfter("reboot INVENTORY", "cp-2: reboot")
+			o.mustDamage("w-1", "unit", "containerd")
+			o.PowerOff("w-1")
+			o.PowerOn("w-1")
+		}},
+		{"a master loses its kubelet, and a removed one returns", fourMasters, func(_ *testing.T, o *Operator) {
+			o.PowerOff("cp-2")
+			o.must("remove --dead INVENTORY cp-2")
+			o.PowerOn("cp-2")
+			o.BreakKubelet("cp-1")
+			o.fails("apply INVENTORY")
+		}},
 		{"the survivor dies with the only backup of its snapshot", threeMasters, func(_ *testing.T, o *Operator) {
 			o.Backup()
 			o.relocate()

@@ -141,7 +141,8 @@ func (c *diagnosis) mostMastersCanStart(causes []remedy.Cause) bool {
 
 // The urgencies of causes.
 const (
-	lacksSoftware = iota + 1
+	lacksRuntime = iota + 1
+	lacksSoftware
 	lacksSpace
 )
 
@@ -160,6 +161,8 @@ func (c *diagnosis) urgency(cause remedy.Cause) int {
 		return lacksSpace
 	case cause.Kind == string(diagnose.MissingProgram), isDaemon && lacksFile && cause.Command == remedy.Apply:
 		return lacksSoftware
+	case cause.Kind == "stopped" && cause.Component == string(diagnose.Containerd): // no operation stops it for long
+		return lacksRuntime
 	}
 	return 0
 }
