@@ -20,6 +20,7 @@ import (
 	"github.com/ha-install/ha-install/provision/phase"
 	"github.com/ha-install/ha-install/provision/session"
 	"github.com/ha-install/ha-install/provision/state"
+	"github.com/ha-install/ha-install/provision/system"
 	"github.com/ha-install/ha-install/templates"
 )
 
@@ -59,6 +60,10 @@ func gatherHostFacts(ctx context.Context, s *session.Session) (map[string]HostFa
 		f, err := ReadHostFacts(ctx, h)
 		if f.foreignVRRP && !s.Cluster.Balances(ih) { // for example an ingress's keepalived: leave it alone
 			f.Balances = false
+		}
+		if err == nil && !f.Balances && f.Marker.CASHA256 != "" && s.Cluster.Balances(ih) && s.Cluster.Former() != nil {
+			// One that has lost its file may still advertise the former VIP, and must be silenced like the others.
+			f.Balances, err = system.UnitActive(ctx, h, "keepalived")
 		}
 		if err == nil && f.Balances && !s.Cluster.Balances(ih) && s.Cluster.Spec.LoadBalancer.VIP != "" {
 			f.HoldsVIP, err = HoldsVIP(ctx, s.Cluster, h)

@@ -72,6 +72,16 @@ func TestASecondFaultMeetsAnOperation(t *testing.T) {
 			o.BreakKubelet("cp-1")
 			o.fails("apply INVENTORY")
 		}},
+		{"a balancer has lost keepalived's file, and the VIP changes", threeMasters, func(_ *testing.T, o *Operator) {
+			o.mustDamage("lb-2", "file", templates.KeepalivedPath)
+			o.toOtherVIP()
+			o.must("migrate endpoint INVENTORY")
+		}},
+		{"the VIP's holder has lost keepalived's file, and the VIP changes", threeMasters, func(_ *testing.T, o *Operator) {
+			o.mustDamage("lb-1", "file", templates.KeepalivedPath)
+			o.toOtherVIP()
+			o.must("migrate endpoint INVENTORY")
+		}},
 		{"the survivor dies with the only backup of its snapshot", threeMasters, func(_ *testing.T, o *Operator) {
 			o.Backup()
 			o.relocate()
