@@ -178,7 +178,8 @@ func (r *replacement) removalAllowed(l *lostHost) phase.Check {
 func (r *replacement) removeLost(l *lostHost) phase.Phase {
 	title := "without " + l.Name
 	hasQuorum := gate.QuorumWhileJoining(r.remaining.Session, title)
-	if l != r.lost[len(r.lost)-1] || l.Role != inventory.RoleControlPlane { // other lost members are still listed, or none has left
+	// Other lost members are still listed, or none has left, or none is to join. The last step proves the rest.
+	if l != r.lost[len(r.lost)-1] || l.Role != inventory.RoleControlPlane || len(r.With) == 0 {
 		hasQuorum = gate.QuorumWith(r.remaining.Session, quorum.Want{What: title, Learners: quorum.AnyLearners})
 	}
 	return phase.Phase{

@@ -82,6 +82,14 @@ func TestASecondFaultMeetsAnOperation(t *testing.T) {
 			o.toOtherVIP()
 			o.must("migrate endpoint INVENTORY")
 		}},
+		{"one of five masters dies, and another loses its kubelet", fourMasters, func(_ *testing.T, o *Operator) {
+			o.AddMaster()
+			o.must("apply INVENTORY")
+			o.PowerOff("cp-2")
+			o.BreakKubelet("cp-4")
+			o.PowerOff("cp-4")
+			o.PowerOn("cp-4")
+		}},
 		{"the survivor dies with the only backup of its snapshot", threeMasters, func(_ *testing.T, o *Operator) {
 			o.Backup()
 			o.relocate()

@@ -8,6 +8,7 @@ import (
 	"github.com/ha-install/ha-install/inventory"
 	"github.com/ha-install/ha-install/provision/internal/advice"
 	"github.com/ha-install/ha-install/provision/internal/gatekeeper"
+	"github.com/ha-install/ha-install/provision/quorum"
 	"github.com/ha-install/ha-install/provision/status/internal/facts"
 	"github.com/ha-install/ha-install/provision/status/internal/remedy"
 )
@@ -63,7 +64,7 @@ func (d hostDiagnosis) withoutLostHosts() (unlist []string, command advice.Comma
 		return balancers, remedy.PlanRecover
 	case restores: // nothing can remove a Node until it has finished
 		return slices.Concat(workers, balancers), remedy.Status
-	case len(masters) > 0 && !d.hasRoomFor(len(masters)):
+	case len(masters) > 0 && (!d.hasRoomFor(len(masters)) || d.hasSickVoter()):
 		return balancers, advice.New("ha-install remove --dead INVENTORY %s", slices.Concat(masters, workers)...)
 	case len(masters)+len(emptied) > 0:
 		return balancers, replaceAllLost(masters, emptied, workers)
@@ -76,16 +77,27 @@ func (d hostDiagnosis) withoutLostHosts() (unlist []string, command advice.Comma
 }
 
 // takenOut returns those of the masters that a cluster with enough others has neither as a member nor as a Node.
-// Another replace would only add a master.
+// Another replace would only add a master, or fail beside a sick one.
 func (d hostDiagnosis) takenOut(masters []string) (gone []string) {
 	const enough = 3
+	spared := d.st.Quorum.Healthy >= enough || d.hasSickVoter()
 	for _, h := range d.st.Hosts {
 		m, _ := d.st.Member(h.Name)
-		if slices.Contains(masters, h.Name) && m.ID == 0 && h.Node == facts.NodeMissing && d.st.Quorum.Healthy >= enough && !d.st.Found.Has(gatekeeper.Restore) {
+		if slices.Contains(masters, h.Name) && m.ID == 0 && h.Node == facts.NodeMissing && spared && !d.st.Found.Has(gatekeeper.Restore) {
 			gone = append(gone, h.Name)
 		}
 	}
 	return gone
+}
+
+// hasSickVoter reports whether a quorum lacks a master that answers, and has its data. No other can join before apply
+// has repaired it, and apply needs every host of its inventory.
+func (d hostDiagnosis) hasSickVoter() bool {
+	return d.st.Quorum.State.HasQuorum() && slices.ContainsFunc(d.st.Hosts, func(h facts.Host) bool {
+		m, _ := d.st.Member(h.Name)
+		down := m.Role == quorum.Voter && m.State == quorum.MemberDead
+		return down && h.SSH == facts.OK && !d.st.OutOfService(h.Name) && !slices.Contains(d.withoutData(), h.Name)
+	})
 }
 
 // hasRoomFor reports whether an inventory may list that many new masters beside the present ones.
