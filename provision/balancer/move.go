@@ -2,13 +2,18 @@ package balancer
 
 import (
 	"context"
+	"slices"
 
 	"github.com/ha-install/ha-install/inventory"
 	"github.com/ha-install/ha-install/provision/gate"
+	"github.com/ha-install/ha-install/provision/host"
 	"github.com/ha-install/ha-install/provision/hostfiles"
 	"github.com/ha-install/ha-install/provision/internal/declared"
+	"github.com/ha-install/ha-install/provision/internal/gatekeeper"
+	"github.com/ha-install/ha-install/provision/internal/hostio"
 	"github.com/ha-install/ha-install/provision/node"
 	"github.com/ha-install/ha-install/provision/phase"
+	"github.com/ha-install/ha-install/provision/session"
 	"github.com/ha-install/ha-install/provision/system"
 	"github.com/ha-install/ha-install/templates"
 )
@@ -70,12 +75,24 @@ func addVRRPPeers(k *node.Kit, ih inventory.Host) phase.Phase {
 		explained, err := node.ExplainFiles(ctx, k, h, is.Files)
 		return append(explained, phase.Change{Kind: phase.ChangeReload, Name: "keepalived"}), err
 	})
-	introduced := p.Done
+	introduced, introduce := p.Done, p.Do
 	p.Done = func(ctx context.Context) (bool, error) {
 		if up, err := system.UnitActive(ctx, h, "keepalived"); err != nil || !up {
 			return !up, err // it announces nothing
 		}
+		if missed, err := missedHandover(ctx, k, ih); missed || err != nil {
+			return false, err
+		}
 		return introduced(ctx)
+	}
+	p.Do = func(ctx context.Context) error {
+		switch missed, err := missedHandover(ctx, k, ih); {
+		case err != nil:
+			return err
+		case missed:
+			return systemctl(ctx, k.Session, ih, "disable", "--now", "keepalived.service")
+		}
+		return introduce(ctx)
 	}
 	p.Gate = []phase.Check{{Name: held.Name, Run: func(ctx context.Context) error {
 		// It may be a standby that an interrupted run has stopped. If the holder has died since, only the heirs bring the VIP back.
@@ -85,6 +102,32 @@ func addVRRPPeers(k *node.Kit, ih inventory.Host) phase.Phase {
 		return held.Run(ctx)
 	}}}
 	return p
+}
+
+// missedHandover reports whether a retiring balancer lacks the VIP, which heirs hold that have forgotten it, as after
+// a return to an older disk. Given the VIP, it would hold that beside them.
+func missedHandover(ctx context.Context, k *node.Kit, ih inventory.Host) (bool, error) {
+	heirs := slices.DeleteFunc(k.Cluster.Balancers(), func(heir inventory.Host) bool { return !k.Facts[heir.Name].Balances })
+	if len(heirs) == 0 {
+		return false, nil
+	}
+	files, err := session.Gather(ctx, k.Session, append(heirs, ih), func(ctx context.Context, _ inventory.Host, h host.Host) ([]byte, error) {
+		return hostio.ReadOptional(ctx, h, templates.KeepalivedPath)
+	})
+	vip := k.Cluster.Spec.LoadBalancer.VIP
+	forgot := func(heir inventory.Host) bool {
+		return gatekeeper.NamesVIP(files[heir.Name], vip) && !slices.Contains(templates.KeepalivedPeers(files[heir.Name]), ih.IP().String())
+	}
+	if err != nil || gatekeeper.NamesVIP(files[ih.Name], vip) {
+		return false, err
+	}
+	running, err := k.Where(ctx, heirs, func(ctx context.Context, heir inventory.Host, h host.Host) (bool, error) {
+		if !forgot(heir) {
+			return false, nil
+		}
+		return system.UnitActive(ctx, h, "keepalived")
+	})
+	return len(running) > 0, err
 }
 
 // retireReplacedBalancer stops the balancer on a host that others have replaced.

@@ -437,6 +437,13 @@ func TestAHostReturnsToAnOlderDisk(t *testing.T) {
 			missesEndpoint("lb-1", 2)(t, o)
 			_ = o.Run("ha-install reboot INVENTORY", o.Current(), Kill{}) // it may refuse
 		}},
+		{"of a balancer, from before the masters got a new VIP", threeMasters, func(_ *testing.T, o *Operator) {
+			before := o.World.CopyDisks()
+			o.toVIPOnMasters()
+			o.must("migrate endpoint INVENTORY")
+			o.RevertDisk("lb-1", before)
+			o.must("apply INVENTORY")
+		}},
 		{"of both masters that are left, from before a new VIP", Layouts[3], func(_ *testing.T, o *Operator) {
 			before := o.World.CopyDisks()
 			o.Make(Move{What: "endpoint", Which: 1})
