@@ -374,12 +374,18 @@ func TestAMasterMissesTheRollbackOfARestore(t *testing.T) {
 	takeAll(t, rows)
 }
 
-func TestAMasterMovesBesideTheBalancersOfOthers(t *testing.T) {
+func TestAHostMovesBesideTheBalancersOfOthers(t *testing.T) {
 	t.Parallel()
 	takeAll(t, []sequence{
 		{"that an interrupted move of all has started", Layouts[3], func(_ *testing.T, o *Operator) {
 			o.Make(Move{What: "relocate", Kill: 180})
 			o.Renumber("cp-1")
+		}},
+		{"one of which is off", fourMasters, func(_ *testing.T, o *Operator) {
+			o.PowerOff("lb-1")
+			o.Renumber("lb-2")
+			o.refuses(moveHosts, o.Current(), "the balancer lb-1 cannot be reached", "--lost lb-1")
+			o.must(moveHosts + " --lost lb-1")
 		}},
 		{"one of which is local, and lacks its file", Layouts[6], func(_ *testing.T, o *Operator) {
 			breakDaemon("haproxy", "file", templates.HAProxyConfigPath)(o, "cp-1")

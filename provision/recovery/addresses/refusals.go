@@ -188,6 +188,27 @@ func (c *change) requireBalancersStoppable() error {
 	return nil
 }
 
+// requireSilentBalancersLost refuses to move a balancer behind the back of another. One that is out of service gets
+// its files before its keepalived starts.
+func (c *change) requireSilentBalancersLost() error {
+	if len(c.where(func(h movedHost) bool { return h.stale && c.Cluster.Balances(h.Host) })) == 0 {
+		return nil
+	}
+	silent := slices.DeleteFunc(inventory.HostNames(c.Cluster.Balancers()), func(name string) bool {
+		_, answers := c.hosts[name]
+		_, out := c.Admission().AbsenceOf(name)
+		return answers || out
+	})
+	if !slices.ContainsFunc(silent, func(name string) bool { return !slices.Contains(c.Lost, name) }) {
+		return nil
+	}
+	return &failure.ConflictError{
+		What: "the balancer " + strings.Join(silent, ", ") + " cannot be reached",
+		Why:  "its keepalived would miss the new addresses, and hold the VIP beside the others",
+		Run:  "power it on. If it is lost, make sure that it stays off, then run the same command with --lost " + strings.Join(silent, ","),
+	}
+}
+
 // preflight asks only whether the new network suits the cluster. The other checks expect the old addresses.
 func (c *change) preflight() phase.Phase {
 	checks := []string{preflight.CheckVIPSubnet, preflight.CheckNetworkOverlap, preflight.CheckEndpointName, preflight.CheckMachineID, preflight.CheckClock}

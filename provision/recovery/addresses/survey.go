@@ -196,7 +196,7 @@ func (c *change) chooseWay(ctx context.Context) error {
 				return c.Admission().OnlyAddresses(limit.Refusal)
 			}
 			c.spare(v)
-			return cmp.Or(c.requireWrites(ctx), c.requireTurns(v))
+			return cmp.Or(c.requireWrites(ctx), c.requireTurns(v), c.requireSilentBalancersLost())
 		}
 	}
 	if !c.Admission().Has(gatekeeper.AddressChange) && !slices.ContainsFunc(c.where(func(h movedHost) bool { return h.stale }), isMaster) {
