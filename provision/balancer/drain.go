@@ -229,7 +229,7 @@ func BackendUp(s *session.Session, ih inventory.Host) phase.Check {
 		for _, name := range slices.Sorted(maps.Keys(views)) {
 			server, known := views[name].Server(ih.Name)
 			if !known {
-				return fmt.Errorf("%s does not know it; ha-install apply adds it", name)
+				return fmt.Errorf("%s does not know it; `ha-install apply INVENTORY` adds it", name)
 			}
 			if server.State != haproxy.Up {
 				return fmt.Errorf("on %s it is %s", name, server)

@@ -78,7 +78,7 @@ func requireVIP(ctx context.Context, s *session.Session, ih inventory.Host) erro
 	}
 	config, err := s.On(ih.Name).ReadFile(ctx, templates.KeepalivedPath)
 	if err == nil && !gatekeeper.NamesVIP(config, s.Cluster.Spec.LoadBalancer.VIP) {
-		err = fmt.Errorf("the keepalived of %s has another VIP; ha-install apply corrects it", ih.Name)
+		err = fmt.Errorf("the keepalived of %s has another VIP; `ha-install apply INVENTORY` corrects it", ih.Name)
 	}
 	return err
 }
@@ -92,7 +92,7 @@ func backendsUp(s *session.Session, ih inventory.Host, masters []inventory.Host)
 		for _, master := range s.Remaining(masters) {
 			server, known := view.Server(master.Name)
 			if !known {
-				return fmt.Errorf("%s does not know %s; ha-install apply adds it", ih.Name, master.Name)
+				return fmt.Errorf("%s does not know %s; `ha-install apply INVENTORY` adds it", ih.Name, master.Name)
 			}
 			if server.State != haproxy.Up {
 				return fmt.Errorf("on %s, %s is %s", ih.Name, master.Name, server)
