@@ -49,6 +49,7 @@ func (rc *recovery) gather() recoverFacts {
 			s.answers, s.revision, s.cluster = true, status.Revision, status.ClusterID
 		} else if i := slices.IndexFunc(rc.offline, func(d offlineSnapshot) bool { return d.host == ih.Name }); i >= 0 {
 			s.readOffline, s.revision, s.cluster = true, rc.offline[i].revision, rc.offline[i].cluster
+			s.returned = s.returned || rebuilt && s.cluster != 0 && s.cluster != rc.note.After
 		}
 		f.masters = append(f.masters, s)
 	}

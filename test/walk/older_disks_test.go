@@ -184,6 +184,14 @@ func TestAHostReturnsToAnOlderDisk(t *testing.T) {
 			o.RevertDisk("lb-1", before)
 			o.must("apply INVENTORY")
 		}},
+		{"of half of the masters, from before a restore", fourMasters, func(_ *testing.T, o *Operator) {
+			backup := o.Backup()
+			o.pause() // the tenant writes meanwhile
+			before := o.World.CopyDisks()
+			o.must("restore INVENTORY --from " + backup)
+			o.RevertDisk("cp-2", before)
+			o.RevertDisk("cp-1", before)
+		}},
 		{"of both masters that are left, from before a new VIP", Layouts[3], func(_ *testing.T, o *Operator) {
 			before := o.World.CopyDisks()
 			o.Make(Move{What: "endpoint", Which: 1})
