@@ -45,7 +45,7 @@ type disarming struct {
 	absent absences
 	// spares is set if the other masters can serve the clients of one that is blocked.
 	spares bool
-	// listsDiffer is set if they could, but a balancer does not know all of them.
+	// listsDiffer is set if they could, but a balancer does not know all of them, or has no list.
 	listsDiffer bool
 }
 
@@ -55,9 +55,10 @@ func (d disarming) stages(ctx context.Context) ([]phase.Stage, error) {
 		return nil, err
 	}
 	listed, unread := d.allListed(ctx)
-	works := !d.absent.members && unread == nil && d.allServe(ctx)
-	enough := works && len(d.Cluster.ControlPlanes()) >= controlplane.MinMastersToHarden
-	d.spares, d.listsDiffer = enough && listed, enough && !listed
+	serve := !d.absent.members && d.allServe(ctx)
+	works, enough := serve && unread == nil, serve && len(d.Cluster.ControlPlanes()) >= controlplane.MinMastersToHarden
+	d.spares = enough && works && listed
+	d.listsDiffer = enough && !d.spares
 	stages := []phase.Stage{phase.One(d.compact())}
 	if works {
 		stages = append(stages, phase.One(balancer.ReadmitAll(d.Session)))
@@ -164,29 +165,29 @@ func (d disarming) freeSpace(ih inventory.Host) []phase.Phase {
 			if !d.listsDiffer {
 				return t.Change(ctx, false)
 			}
-			err := d.drainWhereSpared(ctx, ih)
-			if err == nil {
-				err = t.Change(ctx, false)
-			}
-			return errors.Join(err, balancer.Enable(ctx, d.Session, ih))
+			return d.drainedWhereSpared(ctx, ih, func() error { return t.Change(ctx, false) })
 		},
 		Gate: []phase.Check{d.quorumDespiteAlarms(t.Name + " " + ih.Name)}, GateTimeout: timing.RestartTimeout,
 	}}
 }
 
-// drainWhereSpared drains a master on each balancer that knows it, and has others for its clients.
-func (d disarming) drainWhereSpared(ctx context.Context, master inventory.Host) error {
-	return d.Each(ctx, d.Cluster.Balancers(), func(ctx context.Context, ih inventory.Host, h host.Host) error {
-		view, err := balancer.APIServerBackend.ReadState(ctx, h)
-		if err != nil {
-			return err
-		}
-		views := map[string]haproxy.View{ih.Name: view.Without(d.absent.masters...)}
-		if spared := haproxy.MayDrain(views, master.Name) == nil; !spared {
-			return nil
-		}
+// drainedWhereSpared runs block while a master is drained on each balancer that knows it, and has others for its clients.
+func (d disarming) drainedWhereSpared(ctx context.Context, master inventory.Host, block func() error) error {
+	views, _ := session.Gather(ctx, d.Session, d.Cluster.Balancers(), func(ctx context.Context, _ inventory.Host, h host.Host) (haproxy.View, error) {
+		return balancer.APIServerBackend.ReadState(ctx, h) // one without a list sends it no clients
+	})
+	able := slices.DeleteFunc(d.Cluster.Balancers(), func(ih inventory.Host) bool {
+		return haproxy.MayDrain(map[string]haproxy.View{ih.Name: views[ih.Name].Without(d.absent.masters...)}, master.Name) != nil
+	})
+	err := d.Each(ctx, able, func(ctx context.Context, _ inventory.Host, h host.Host) error {
 		return balancer.APIServerBackend.Drain(ctx, h, master.Name, timing.DrainExpiry)
 	})
+	if err == nil {
+		err = block()
+	}
+	return errors.Join(err, d.Each(ctx, able, func(ctx context.Context, _ inventory.Host, h host.Host) error {
+		return balancer.APIServerBackend.Enable(ctx, h, master.Name)
+	}))
 }
 
 // defragmentUnderAlarm defragments one member under a NOSPACE alarm. Nodes and leaders cannot renew

@@ -65,6 +65,14 @@ func TestAFullEtcdThatLacksAMember(t *testing.T) {
 			o.PowerOff("lb-2")
 			o.must(disarm)
 		}},
+		{"or only one balancer's list, which has a disk from before a move", threeMasters, func(_ *testing.T, o *Operator) {
+			before := o.World.CopyDisks()
+			o.relocate()
+			o.must(moveHosts)
+			o.RevertDisk("lb-2", before)
+			o.mustFill()
+			o.must(disarm)
+		}},
 		{"after its removal", threeMasters, func(_ *testing.T, o *Operator) {
 			o.must("remove --force INVENTORY cp-3")
 			o.FillEtcd()
