@@ -15,7 +15,6 @@ import (
 	"github.com/ha-install/ha-install/provision/controlplane"
 	"github.com/ha-install/ha-install/provision/failure"
 	"github.com/ha-install/ha-install/provision/host"
-	"github.com/ha-install/ha-install/provision/internal/hostio"
 	"github.com/ha-install/ha-install/provision/internal/rejoin"
 	"github.com/ha-install/ha-install/provision/kubehost"
 	"github.com/ha-install/ha-install/provision/node"
@@ -48,7 +47,8 @@ func (r *rotation) survey(ctx context.Context) (err error) {
 	}
 	switch {
 	case r.cas == nil:
-		if err := r.requireEndpointName(ctx); err != nil {
+		const run = "ha-install migrate endpoint INVENTORY, then the same command again"
+		if err := rejoin.RequireEndpointName(ctx, r.Session, "no name can be added during a rotation", run); err != nil {
 			return err
 		}
 		r.cas, err = r.newRotation(ctx)
@@ -70,26 +70,6 @@ func (r *rotation) survey(ctx context.Context) (err error) {
 	}
 	r.restarts, err = controlplane.Rollout{Files: r.files, Explain: explainFile}.Stages(ctx, r.Kit)
 	return err
-}
-
-// requireEndpointName finds a master that has missed a change of the endpoint, as after a return to an older disk.
-// A rotation copies its names, could not prove the endpoint, and would keep migrate endpoint from adding them.
-func (r *rotation) requireEndpointName(ctx context.Context) error {
-	if r.EndpointChange() == nil {
-		return nil
-	}
-	name := r.Cluster.Spec.Endpoint.Host
-	lacking, err := r.Where(ctx, r.Remaining(r.Cluster.ControlPlanes()), func(ctx context.Context, _ inventory.Host, h host.Host) (bool, error) {
-		serving, err := hostio.ReadCertificate(ctx, h, kubehost.PKIDir+"/apiserver.crt")
-		return err == nil && serving.VerifyHostname(name) != nil, err
-	})
-	if err != nil || len(lacking) == 0 {
-		return err
-	}
-	return &failure.ConflictError{
-		What: "the API server's certificate on " + strings.Join(lacking, ", ") + " lacks " + name, Why: "no name can be added during a rotation",
-		Run: "ha-install migrate endpoint INVENTORY, then the same command again",
-	}
 }
 
 func (r *rotation) requireWholeCluster() error {

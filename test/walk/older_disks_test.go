@@ -192,6 +192,15 @@ func TestAHostReturnsToAnOlderDisk(t *testing.T) {
 			o.RevertDisk("cp-2", before)
 			o.RevertDisk("cp-1", before)
 		}},
+		{"from before a new VIP, and IPv6 is to be added", threeMasters, func(_ *testing.T, o *Operator) {
+			before := o.World.CopyDisks()
+			o.Make(Move{What: "endpoint", Which: 2})
+			o.RevertDisk("cp-3", before)
+			running := o.Current()
+			moveNetwork(o, Move{Which: 1})
+			o.refuses("migrate network INVENTORY", o.Current(), "on cp-3 lacks", "migrate endpoint")
+			o.use(running)
+		}},
 		{"of both masters that are left, from before a new VIP", Layouts[3], func(_ *testing.T, o *Operator) {
 			before := o.World.CopyDisks()
 			o.Make(Move{What: "endpoint", Which: 1})

@@ -14,6 +14,7 @@ import (
 
 	"github.com/ha-install/ha-install/inventory"
 	"github.com/ha-install/ha-install/provision/failure"
+	"github.com/ha-install/ha-install/provision/internal/gatekeeper"
 	"github.com/ha-install/ha-install/provision/internal/rejoin"
 	"github.com/ha-install/ha-install/provision/internal/unlisted"
 	"github.com/ha-install/ha-install/provision/kube"
@@ -34,6 +35,15 @@ func (m *move) requireWholeCluster() error {
 		}
 	}
 	return rejoin.RequireJoined(m.Kit, "a change of the pod network does not join nodes", rejoin.JoinLater)
+}
+
+// requireEndpointName lets an interrupted run go on, because migrate endpoint would refuse.
+func (m *move) requireEndpointName(ctx context.Context) error {
+	if found := m.Admission(); found.Has(gatekeeper.AddIPv6) || found.Has(gatekeeper.MoveToCilium) {
+		return nil
+	}
+	return rejoin.RequireEndpointName(ctx, m.Session, "the migration could not prove the endpoint at its end",
+		"ha-install migrate endpoint INVENTORY, with the present pod network in the inventory; then the same command again")
 }
 
 // refusals reports all at once.

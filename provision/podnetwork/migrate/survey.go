@@ -54,6 +54,9 @@ func (m *move) survey(ctx context.Context) error {
 	if err := m.requireWholeCluster(); err != nil {
 		return err
 	}
+	if err := m.requireEndpointName(ctx); err != nil {
+		return err
+	}
 	client, err := m.AnyAPI(ctx)
 	if err != nil {
 		return err
