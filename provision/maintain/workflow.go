@@ -2,12 +2,14 @@ package maintain
 
 import (
 	"context"
+	"fmt"
 	"slices"
 
 	"github.com/ha-install/ha-install/inventory"
 	"github.com/ha-install/ha-install/provision/etcd"
 	"github.com/ha-install/ha-install/provision/failure"
 	"github.com/ha-install/ha-install/provision/host"
+	"github.com/ha-install/ha-install/provision/internal/applied"
 	"github.com/ha-install/ha-install/provision/internal/gatekeeper"
 	"github.com/ha-install/ha-install/provision/layout"
 	"github.com/ha-install/ha-install/provision/node"
@@ -112,12 +114,29 @@ func withoutAbsent(verb func(absences) session.Workflow) session.Workflow {
 		if len(absent.masters) == 0 || !v.State.HasQuorum() {
 			return verb(absences{}).Open(ctx, s)
 		}
+		if err := requireListed(v); err != nil {
+			return session.Job{}, err
+		}
 		members := s.Only(takesPart)
 		job, err := verb(absent).Open(ctx, members)
 		job.Hosts, job.KeepsMasters = members, func() bool { return true }
 		return job, err
 	}
 	return w
+}
+
+// requireListed refuses to take a member for absent that votes at an address which the inventory lacks.
+func requireListed(v quorum.Verdict) error {
+	for _, m := range v.Members {
+		if m.Ghost && m.Role == quorum.Voter && m.Healthy {
+			return &failure.ConflictError{
+				What: fmt.Sprintf("etcd's member %s runs at %s, where the inventory has no master", m.Name, m.PeerURL),
+				Why:  "its database would stay full, and raise the alarm again",
+				Run:  applied.PrintCommand + " > current.yaml, and use that file; or list that master with this address",
+			}
+		}
+	}
+	return nil
 }
 
 // goOnWithoutDeadBalancers leaves out the balancers whose HAProxy does not run. They send

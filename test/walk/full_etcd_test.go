@@ -73,6 +73,14 @@ func TestAFullEtcdThatLacksAMember(t *testing.T) {
 			o.mustFill()
 			o.must(disarm)
 		}},
+		{"and the inventory has another's former address", fourMasters, func(_ *testing.T, o *Operator) {
+			old := o.Current()
+			o.Renumber("cp-3")
+			o.must(moveHosts)
+			o.Reinstall("cp-1")
+			o.mustFill()
+			o.refuses(disarm, old, "member cp-3 runs at", "ha-install inventory")
+		}},
 		{"after its removal", threeMasters, func(_ *testing.T, o *Operator) {
 			o.must("remove --force INVENTORY cp-3")
 			o.FillEtcd()
