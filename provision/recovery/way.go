@@ -63,7 +63,7 @@ func (s recoveryMaster) String() string {
 	case s.missingFile != "":
 		return "incomplete: it has no " + s.missingFile
 	case s.sick:
-		return "its kubelet cannot start a control plane; ha-install status INVENTORY says why"
+		return "it cannot run a control plane of this cluster; ha-install status INVENTORY says why"
 	case s.oldDataAside:
 		return "its data was moved aside and still exists"
 	case s.abandonedData:

@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"github.com/ha-install/ha-install/templates"
+	"github.com/ha-install/ha-install/test/sim"
 )
 
 // missesEndpoint takes the Which of a move "endpoint".
@@ -48,6 +49,22 @@ func TestAMasterMissesTheEndOfARotationAmongFaults(t *testing.T) {
 				next[name](t, o)
 			}})
 		}
+	}
+	takeAll(t, rows)
+}
+
+func TestHalfOfTheMastersMissARotation(t *testing.T) {
+	t.Parallel()
+	var rows []sequence
+	for _, at := range [][2]int{{0, 0}, {0, 1}, {1, 0}, {1, 1}} {
+		rows = append(rows, sequence{fmt.Sprint("after these runs ", at), fourMasters, func(_ *testing.T, o *Operator) {
+			disks := []*sim.Disks{o.World.CopyDisks()}
+			o.must(beginRotation)
+			disks = append(disks, o.World.CopyDisks())
+			o.must(finishRotation)
+			o.RevertDisk("cp-2", disks[at[0]])
+			o.RevertDisk("cp-3", disks[at[1]])
+		}})
 	}
 	takeAll(t, rows)
 }

@@ -264,7 +264,8 @@ func (c *diagnosis) redundancyCauses() []remedy.Cause {
 		FixedBy(remedy.Apply).Noting("First add hosts with role control-plane to the inventory, so that it has three.")}
 }
 
-// splitCause tells members that missed a recovery by the note that only the others have.
+// splitCause tells members that missed a recovery by the note that only the others have, and those that
+// missed a rotation by their CAs.
 func (c *diagnosis) splitCause() remedy.Cause {
 	cause := remedy.Cause{Kind: "split", Component: "etcd", Text: "etcd's members disagree: " + strings.Join(c.st.Quorum.Reasons, "; ")}
 	var rebuilt, missed bool
@@ -276,6 +277,9 @@ func (c *diagnosis) splitCause() remedy.Cause {
 	}
 	if rebuilt && missed {
 		return cause.FixedBy(remedy.Recover).Noting("Control plane nodes have come back with their data from before a recovery. recover cleans and joins them.")
+	}
+	if behind := c.st.Found.MissedRotation; len(behind) > 0 && c.st.Quorum.State == quorum.NoQuorum {
+		return cause.FixedBy(remedy.Recover).Noting("The cluster has replaced the CAs of " + strings.Join(behind, ", ") + ". recover goes on without them.")
 	}
 	return cause.ShownBy(remedy.PlanRecover, "If control plane nodes came back after a recovery, run recover again. Otherwise replace the member that differs.")
 }
