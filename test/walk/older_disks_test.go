@@ -174,6 +174,7 @@ func TestAHostReturnsToAnOlderDisk(t *testing.T) {
 			o.killAfter("restore INVENTORY --from "+backup, "cp-1: start-api")
 			o.Reinstall("cp-2")
 			o.RevertDisk("cp-3", before)
+			o.must("recover INVENTORY")
 		}},
 		{"of a balancer, from before a new VIP, and an upgrade begins", threeMasters, func(t *testing.T, o *Operator) {
 			missesEndpoint("lb-1", 2)(t, o)
