@@ -116,6 +116,17 @@ func nodesBut(off []string) []string {
 	return slices.DeleteFunc(slices.Clone(baseNodes), func(n string) bool { return slices.Contains(off, n) })
 }
 
+// masterBeside returns a master that is not among the given hosts, which may be lost already.
+// A test that names all masters has yet to touch them.
+func masterBeside(off []string) string {
+	for _, master := range masters {
+		if !slices.Contains(off, master) {
+			return master
+		}
+	}
+	return masters[0]
+}
+
 // await waits until each client on the other nodes has resolved the name for some more seconds.
 func (l *lookups) await(t *testing.T, seconds int, off ...string) {
 	t.Helper()
@@ -136,7 +147,8 @@ wait`
 // draws the same port uses it again. So the clients pause meanwhile.
 func awaitOwnDNS(t *testing.T, of []string) {
 	t.Helper()
-	pods := kubectl(t, "-n", "kube-system", "get", "pods", "-l", "k8s-app=kube-dns", "-o", `jsonpath={range .items[*]}{.spec.nodeName} {.status.podIP}{"\n"}{end}`)
+	pods := onHost(t, masterBeside(of), "kubectl", "--kubeconfig", "/etc/kubernetes/admin.conf", "-n", "kube-system", "get", "pods", "-l", "k8s-app=kube-dns",
+		"-o", `jsonpath={range .items[*]}{.spec.nodeName} {.status.podIP}{"\n"}{end}`)
 	const script = `flows() { conntrack -L -p udp --dport 53 --reply-src "$0" 2>/dev/null | grep -q .; }
 flows || exit 0
 clients=$(grep -lszxE '/dir/[a-z]+\.log' /proc/[0-9]*/cmdline | cut -d/ -f3)
