@@ -72,14 +72,17 @@ func upgradeUnnoticed(t *testing.T) {
 
 // wantAsNew compares the hosts with a fresh install of the new release. It ignores the
 // pre-upgrade copies, and etcd's manifest, whose initial member list kubeadm rewrites.
+// The store of the backups before a change stays, and must be empty.
 func wantAsNew(t *testing.T) {
 	t.Helper()
 	const kept, etcds = "var/lib/ha-install/before d 700 root", "  etc/kubernetes/manifests/etcd.yaml"
+	const store = "var/lib/ha-install/before-change d 700 root"
+	wantNoBackupLeft(t)
 	made, is := maps.Clone(undisturbed.state), lasting(t)
 	for _, host := range masters {
 		for _, state := range []map[string]string{made, is} {
 			lines := slices.DeleteFunc(strings.Split(state[host], "\n"), func(line string) bool {
-				return strings.TrimSpace(line) == kept || strings.HasSuffix(line, etcds)
+				return slices.Contains([]string{kept, store}, strings.TrimSpace(line)) || strings.HasSuffix(line, etcds)
 			})
 			state[host] = strings.Join(lines, "\n")
 		}
@@ -139,18 +142,26 @@ func nothingLeft(t *testing.T, after string) {
 // and an upgrade with the former inventory must remove those marks, and change nothing else.
 func onlyMarksLeft(t *testing.T, former string) {
 	t.Helper()
-	const store = "/var/lib/ha-install/before-change/lab"
-	others := "(" + clusterFootprint + ") | grep -v -e '^" + store + " ' -e '^" + store + "/[^/]*\\.run '"
+	others := "(" + clusterFootprint + ") | grep -v -e '^" + beforeChange + " ' -e '^" + beforeChange + "/[^/]*\\.run '"
 	awaitProbePodsGone(t)
 	before := onEach(t, baseHosts, others)
 	wantPrinted(t, ha(t, "upgrade", "--yes", former), 0, "nothing to upgrade")
 	wantSame(t, "an upgrade with the former inventory", before, onEach(t, baseHosts, others))
-	for host, left := range onEach(t, masters, "find /var/lib/ha-install -path '"+store+"/*'") {
+	wantNoBackupLeft(t)
+	nothingLeft(t, former)
+}
+
+// beforeChange is where masters keep the backup before a change, until the run has fetched it.
+const beforeChange = "/var/lib/ha-install/before-change/" + clusterName
+
+// wantNoBackupLeft checks that no master keeps such a backup, a part of one, or a run's mark.
+func wantNoBackupLeft(t *testing.T) {
+	t.Helper()
+	for host, left := range onEach(t, masters, "find /var/lib/ha-install -path '"+beforeChange+"/*'") {
 		if left != "" {
 			t.Errorf("%s keeps %s", host, left)
 		}
 	}
-	nothingLeft(t, former)
 }
 
 // unchanged wants no host of the cluster to be changed meanwhile.
