@@ -58,6 +58,33 @@ func theirFiles(w *sim.World) string {
 	return files.String()
 }
 
+func TestStatusWantsOurFilesOnlyOnHostsThatWeSetUp(t *testing.T) {
+	t.Parallel()
+	before := newForeign(t, true)
+	after := before.adopted(t)
+	for name, row := range map[string]struct {
+		foreign
+		replaced bool
+	}{"before the adoption": {before, false}, "after it": {after, false}, "on a reinstalled host": {after, true}} {
+		row.in(t, func(t *testing.T, w *sim.World) {
+			if row.replaced {
+				w.Wipe(row.Cluster, "cp-1")
+				if _, err := scenario.ReplaceHost(t.Context(), w, row.Cluster, row.dir, "cp-1", "", nil); err != nil {
+					t.Fatal(err)
+				}
+			}
+			w.Host("cp-1").Forget(templates.SysctlPath)
+			w.Host("cp-1").Put(templates.ContainerdConfigPath, 0o644, "version = 2 # theirs\n")
+			warnings := scenario.Warnings(t.Context(), w, row.Cluster)
+			for _, path := range []string{templates.SysctlPath, templates.ContainerdConfigPath} {
+				if strings.Contains(warnings, path) != row.replaced {
+					t.Errorf("%s: want a warning of %s: %t\n%s", name, path, row.replaced, warnings)
+				}
+			}
+		})
+	}
+}
+
 // lostSettings describes what the masters no longer have of the foreign cluster's settings, or got from ours.
 func lostSettings(w *sim.World, masters string) (lost string) {
 	for name := range strings.FieldsSeq(masters) {

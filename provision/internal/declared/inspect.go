@@ -76,13 +76,17 @@ func InspectAll(ctx context.Context, r host.Reader, c *inventory.Cluster, ih inv
 }
 
 func identify(ctx context.Context, r host.Reader, h Host) (_ Host, found Found, _ error) {
-	seen, err := r.Stat(ctx, append([]string{layout.AdoptedFile, layout.SettingsFile}, LinkSigns...)...)
+	signs := append([]string{layout.AdoptedFile, layout.SettingsFile}, LinkSigns...)
+	if h.Cluster.IsAdopted() {
+		signs = append(signs, layout.MarkerFile, kubehost.KubeletConf)
+	}
+	seen, err := r.Stat(ctx, signs...)
 	read := func(name string) []byte {
 		content, failed := hostio.ReadOptional(ctx, r, name)
 		err = cmp.Or(err, failed)
 		return content
 	}
-	h.Release, h.Adopted = distribution.Identify(read(osRelease)), seen[layout.AdoptedFile].Sum != ""
+	h.Release, h.Adopted = distribution.Identify(read(osRelease)), setUpByItsOwner(h.Cluster, seen)
 	found = Found{links: LinksIn(seen), record: Record(seen)}
 	if h.Role != inventory.RoleLoadBalancer {
 		found.pause, found.flags = pauseImage.Find(read(templates.ContainerdConfigPath)), read(KubeletFlagsFile)
@@ -91,6 +95,12 @@ func identify(ctx context.Context, r host.Reader, h Host) (_ Host, found Found, 
 		found.link, _ = system.InterfaceOf(ctx, r, h.IP().String()) // another check reports a changed address
 	}
 	return h, found, err
+}
+
+// setUpByItsOwner reports whether a host is adopted, or awaits that: it has joined, but ha-install has never claimed it.
+func setUpByItsOwner(c *inventory.Cluster, seen map[string]host.FileInfo) bool {
+	has := func(name string) bool { return seen[name].Sum != "" }
+	return has(layout.AdoptedFile) || c.IsAdopted() && has(kubehost.KubeletConf) && !has(layout.MarkerFile)
 }
 
 // Record returns the path of the documents that kubeadm last made a master from. seen must cover layout.SettingsFile.
