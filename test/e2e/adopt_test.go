@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -42,6 +43,13 @@ kill -9 "$(basename "$(dirname "$old")")"
 systemctl restart kubelet
 until kubectl --kubeconfig admin.conf --server "https://$(hostname):6443" get --raw /readyz; do sleep 1; done`
 
+// leasesRenewed waits for the leaders. One that has lost its API server may have ended, and its lease hides that for a while.
+const leasesRenewed = `renewed() { kubectl --kubeconfig /etc/kubernetes/admin.conf --server https://cp-1:6443 -n kube-system get lease "$1" -o 'jsonpath={.spec.renewTime}'; }
+for lease in kube-controller-manager kube-scheduler; do
+	until last=$(renewed $lease); do sleep 1; done
+	until now=$(renewed $lease) && [ "$now" != "$last" ]; do sleep 1; done
+done`
+
 // adoptByTheGuide takes over the oldest tested release, with held packages and a balancer beside the
 // masters. It has encryption at rest, an audit policy, and OIDC flags that were added to the manifests.
 func adoptByTheGuide(t *testing.T) {
@@ -65,6 +73,10 @@ etcd: {local: {extraEnvs: *frugal}}
 	m.build(t)
 	together(t, masters, func(ctx context.Context, host string) error {
 		_, err := theLab.Exec(ctx, host, "timeout", "120", "sh", "-c", handEdits, idp.URL)
+		return err
+	})
+	together(t, masters[:1], func(ctx context.Context, host string) error {
+		_, err := theLab.Exec(ctx, host, "timeout", "120", "sh", "-c", leasesRenewed)
 		return err
 	})
 	kept := func() {
@@ -226,9 +238,14 @@ func lookFirst(t *testing.T, m handmade, software func(document, string)) func(v
 const theirChecksums = `find /etc /var/lib /usr/local -xdev \( -path /var/lib/etcd -o -path /var/lib/containerd -o -path /var/lib/kubelet/pods -o -path '/var/lib/kubelet/*_state' -o -path /var/lib/cni \) -prune -o -type f -exec cksum {} + | sort -k 3
 grep -sxE 'etcd|kube-apiserver|kubelet|containerd' /proc/[0-9]*/comm | grep .`
 
+var aboutOurFiles = regexp.MustCompile(`the file \S+ is missing|is not what the inventory gives it`)
+
 // readOnly runs the verbs that work before an adoption.
 func readOnly(t *testing.T, path, newer string) {
 	awaitFaultless(t, path, 2*time.Minute)
+	if s, _ := statusOf(t, path); slices.ContainsFunc(s.Warnings, aboutOurFiles.MatchString) {
+		t.Errorf("status wants ha-install's files on the owner's hosts: %q", s.Warnings)
+	}
 	before := onEach(t, baseNodes, theirChecksums)
 	identity := filepath.Join(t.TempDir(), "passphrase")
 	if err := os.WriteFile(identity, []byte("a long enough passphrase\n"), 0o600); err != nil {

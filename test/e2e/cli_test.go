@@ -160,6 +160,7 @@ type status struct {
 	TookSeconds float64
 	State       string
 	Problems    []string
+	Warnings    []string
 	Changes     []struct{ What, From, To string }
 	Operations  []struct {
 		Op      struct{ Kind, Host string }
