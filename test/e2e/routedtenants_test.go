@@ -42,9 +42,9 @@ func routedTenants(t *testing.T, ipv6 bool) tenants {
 }
 
 // tenantsBehindTheRouter keeps the write, lookup and database clients running under an upgrade,
-// every drill, a recovery and the replacement of a master.
-func tenantsBehindTheRouter(t *testing.T, ipv6 bool) {
-	all := routedTenants(t, ipv6)
+// every drill, a recovery and the replacement of a master. The cluster has both families, with IPv4 first.
+func tenantsBehindTheRouter(t *testing.T) {
+	all := routedTenants(t, true)
 	bareSpare(t)
 	t.Cleanup(func() {
 		if err := theLab.Recreate(context.Background(), newcomer, "w-2"); err != nil {

@@ -255,12 +255,8 @@ func suites() map[string][]part {
 		"endpoint-modes": append([]part{fresh}, endpointModesSuite()...),
 		"cilium":         ciliumSuite(),
 		"to-cilium":      networkMoveSuite(),
-		"routed-tenants": {
-			{"IPv4", func(t *testing.T) { tenantsBehindTheRouter(t, false) }},
-			{"the router is removed", leaveRouted},
-		},
 		"routed-dual-stack": {
-			{"dual stack", func(t *testing.T) { tenantsBehindTheRouter(t, true) }},
+			{"dual stack", tenantsBehindTheRouter},
 			{"the router is removed", leaveRouted},
 		},
 		"routed-ipv6": {
