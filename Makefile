@@ -53,7 +53,7 @@ cross: go ## Type-check the program for every platform of a release
 release: go ## Archives, packages, SBOMs and sums in bin/release; PLATFORMS="linux/amd64 darwin/arm64"
 	go run -ldflags=-s ./test/release $(PLATFORMS)
 
-COSIGN ?= go run github.com/sigstore/cosign/v3/cmd/cosign@v3.1.1
+COSIGN ?= go run github.com/sigstore/cosign/v3/cmd/cosign@v3.1.7
 sign: go ## Sign the sums in bin/release, by default without a key; SIGN_FLAGS go to cosign
 	$(COSIGN) sign-blob --yes $(SIGN_FLAGS) --bundle bin/release/SHA256SUMS.sigstore.json bin/release/SHA256SUMS
 
@@ -84,7 +84,7 @@ lint: go ## gofmt, vet and staticcheck; more linters on new code; the workflows;
 
 # govulncheck exits with 3 if it finds something, and with 1 if it cannot look.
 vulncheck: go ## Known vulnerabilities in the code that the program calls; needs Go's database
-	GOBIN=$(HA_INSTALL_CACHE)/govulncheck go install golang.org/x/vuln/cmd/govulncheck@v1.10.0
+	GOBIN=$(HA_INSTALL_CACHE)/govulncheck go install golang.org/x/vuln/cmd/govulncheck@v1.11.0
 	@$(HA_INSTALL_CACHE)/govulncheck/govulncheck $(if $(VULNDB),-db $(VULNDB)) ./cmd/ha-install || { code=$$?; \
 		[ $$code = 3 ] || echo "Nothing was checked. If the database cannot be reached, name a copy: make vulncheck VULNDB=file:///DIR" >&2; exit $$code; }
 

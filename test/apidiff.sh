@@ -5,7 +5,7 @@
 set -euo pipefail
 released=$1
 module=$(go list -m)
-apidiff() { go run golang.org/x/exp/cmd/apidiff@v0.0.0-20261121134650-e1094eeca1b5 "$@"; }
+apidiff() { go run golang.org/x/exp/cmd/apidiff@v0.0.0-20261211212107-2c960c75c82f "$@"; }
 
 # The format of the export data depends on the release of Go.
 exports=${HA_INSTALL_CACHE:-$HOME/.cache/ha-install}/api/$released-$(go env GOVERSION)

@@ -40,7 +40,7 @@ fetch_helm() {
 	elif command -v micromamba >/dev/null; then
 		micromamba create -q -y -p "$1" -c conda-forge kubernetes-helm >/dev/null
 	else
-		GOBIN=$1/bin go install helm.sh/helm/v4/cmd/helm@v4.3.2
+		GOBIN=$1/bin go install helm.sh/helm/v4/cmd/helm@v4.3.3
 	fi
 }
 # Before Debian 13 it comes only with the server, which nobody wants installed for a test.

@@ -11,13 +11,12 @@ need() {
 	PATH=$prefix/bin:$PATH
 	if [ -x "$prefix/bin/$1" ]; then
 		return
-	elif command -v micromamba >/dev/null; then # compiling it takes minutes
-		micromamba create -q -y -p "$prefix" -c conda-forge --no-deps "$1=$2" >/dev/null
-	else
-		GOBIN=$prefix/bin go install "$3@v$2"
 	fi
+	# Compiling it takes minutes, but conda-forge may lack the release.
+	micromamba create -q -y -p "$prefix" -c conda-forge --no-deps "$1=$2" >/dev/null 2>&1 ||
+		GOBIN=$prefix/bin go install "$3@v$2"
 }
-need golangci-lint 2.12.2 github.com/golangci/golangci-lint/v2/cmd/golangci-lint
+need golangci-lint 2.16.0 github.com/golangci/golangci-lint/v2/cmd/golangci-lint
 need actionlint 1.7.12 github.com/rhysd/actionlint/cmd/actionlint
 
 # Loading the dependencies is most of the work, so all linters share one pass. The second run reads its cache.

@@ -41,8 +41,8 @@ func environmentTransport() *http.Transport {
 	}
 }
 
-// environmentCAs adds SSL_CERT_FILE and SSL_CERT_DIR to the system's CAs, because Go ignores
-// both on macOS. Like Go, it skips unreadable files. Nil means the system's CAs.
+// environmentCAs adds SSL_CERT_FILE and SSL_CERT_DIR to the system's CAs, which Go does not
+// do on macOS (see go.mod). Like Go, it skips unreadable files. Nil means the system's CAs.
 func environmentCAs() *x509.CertPool {
 	var files []string
 	if file := os.Getenv("SSL_CERT_FILE"); file != "" {

@@ -11,6 +11,7 @@ import (
 	"net/url"
 	"os"
 	"path/filepath"
+	"runtime/debug"
 	"strings"
 	"sync/atomic"
 	"syscall"
@@ -185,4 +186,12 @@ func TestProxyWithOwnCA(t *testing.T) {
 	wantFile(t, c, "https://"+s.Certificate().DNSNames[0], content)
 	_, err := c.Bytes(t.Context(), "https://mirror.test/x")
 	wantError(t, err, "407", "check HTTPS_PROXY")
+}
+
+// On macOS, Go would otherwise trust SSL_CERT_FILE in place of the system's CAs.
+func TestACAFileLeavesTheSystemsCAsOnMacOS(t *testing.T) {
+	info, _ := debug.ReadBuildInfo()
+	if !strings.Contains(info.String(), "x509sslcertoverrideplatform=0") {
+		t.Errorf("go.mod lacks the godebug setting: %v", info.Settings)
+	}
 }

@@ -3,7 +3,6 @@ package main
 import (
 	"context"
 	"fmt"
-	"go/version"
 	"os"
 	"path/filepath"
 	"regexp"
@@ -14,12 +13,9 @@ import (
 var (
 	requirement = regexp.MustCompile(`(?m)^\t(\S+ v\S+)`)
 	// Kubernetes requires its staging modules at a version that does not exist.
-	staging  = regexp.MustCompile(`(?m)^\t(k8s\.io/\S+) v0\.0\.0( //.*)?$`)
-	language = regexp.MustCompile(`(?m)^go (1\.\d+)`)
+	staging = regexp.MustCompile(`(?m)^\t(k8s\.io/\S+) v0\.0\.0( //.*)?$`)
+	ourGo   = regexp.MustCompile(`(?m)^(go|toolchain) \S+$`)
 )
-
-// newerToolchain compiles the components that need a newer Go than ours.
-const newerToolchain = "go1.27.3"
 
 // generateModule writes the component's go.mod into dir. The go command picks the same
 // dependencies each time, and checks them against the checksum database.
@@ -44,7 +40,7 @@ func (w *workshop) generateModule(ctx context.Context, c component, dir string) 
 	return os.WriteFile(filepath.Join(dir, "go.mod"), []byte(goMod(c, string(ours), string(theirs))), 0o644)
 }
 
-// goMod requires the component's modules. Where our dependencies fit, it requires them too:
+// goMod requires our Go and the component's modules. Where our dependencies fit, it requires them too:
 // the compiler's cache is shared only between equal versions.
 func goMod(c component, ours, theirs string) string {
 	var required []string
@@ -59,11 +55,7 @@ func goMod(c component, ours, theirs string) string {
 		required = append(required, module+" "+c.moduleVersion())
 	}
 	var text strings.Builder
-	if needs := language.FindStringSubmatch(theirs); needs != nil && version.Compare("go"+needs[1], "go1.26") > 0 {
-		fmt.Fprintf(&text, "module lab\n\ngo %s.0\ntoolchain %s\n\n", needs[1], newerToolchain)
-	} else {
-		text.WriteString("module lab\n\ngo 1.26.0\n\n")
-	}
+	fmt.Fprintf(&text, "module lab\n\n%s\n\n", strings.Join(ourGo.FindAllString(ours, -1), "\n"))
 	for _, m := range staging.FindAllStringSubmatch(theirs, -1) {
 		fmt.Fprintf(&text, "exclude %s v0.0.0\n", m[1])
 		required = append(required, m[1]+" v0"+strings.TrimPrefix(c.moduleVersion(), "v1"))

@@ -77,7 +77,7 @@ func TestComponentFileNames(t *testing.T) {
 
 func TestGeneratedModulesShareOurDependenciesWhereTheyFit(t *testing.T) {
 	const (
-		ours   = "require (\n\tgolang.org/x/net v0.58.0 // indirect\n\tk8s.io/kubernetes v1.37.3\n)\n"
+		ours   = "module ours\n\ngo 1.27.0\n\ntoolchain go1.27.5\n\nrequire (\n\tgolang.org/x/net v0.58.0 // indirect\n\tk8s.io/kubernetes v1.37.3\n)\n"
 		theirs = "require (\n\tk8s.io/api v0.0.0\n\tk8s.io/utils v0.0.0-20260626114624-be93311217bd\n)\n"
 	)
 	for _, row := range []struct {
@@ -88,7 +88,7 @@ func TestGeneratedModulesShareOurDependenciesWhereTheyFit(t *testing.T) {
 		{kubernetesComponent("v1.36.8"), theirs, "exclude k8s.io/api v0.0.0\nrequire k8s.io/kubernetes v1.36.8\nrequire k8s.io/api v0.36.8\n"},
 		{corednsComponent("v1.14.6"), "", "require golang.org/x/net v0.58.0\nrequire github.com/coredns/coredns v1.14.6\n"},
 	} {
-		if got := goMod(row.of, ours, row.theirs); !strings.HasSuffix(got, "\n\n"+row.want) {
+		if got := goMod(row.of, ours, row.theirs); got != "module lab\n\ngo 1.27.0\ntoolchain go1.27.5\n\n"+row.want {
 			t.Errorf("%s %s:\n%s\nwant:\n%s", row.of.name, row.of.version, got, row.want)
 		}
 	}

@@ -11,7 +11,7 @@ import (
 func TestAnImportThatLacksAPlatformIsNamed(t *testing.T) {
 	t.Chdir(t.TempDir())
 	err := os.CopyFS(".", fstest.MapFS{
-		"go.mod":            {Data: []byte("module example\n\ngo 1.26\n")},
+		"go.mod":            {Data: []byte("module example\n\ngo 1.27\n")},
 		"main.go":           {Data: []byte(`package main; import "example/lib"; func main() { lib.Run() }`)},
 		"lib/lib.go":        {Data: []byte("package lib; func Run() { onLinux(); onAMD64() }")},
 		"lib/only_linux.go": {Data: []byte("package lib; func onLinux() {}")},

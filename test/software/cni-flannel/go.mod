@@ -1,6 +1,6 @@
 module github.com/ha-install/ha-install/test/software/cni-flannel
 
-go 1.24.0
+go 1.27.0
 
 tool github.com/containernetworking/plugins/plugins/meta/flannel
 

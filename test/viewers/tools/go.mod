@@ -1,6 +1,6 @@
 module github.com/ha-install/ha-install/test/viewers/tools
 
-go 1.26.0
+go 1.27.0
 
 tool (
 	github.com/ha-install/ha-install/test/viewers/tools/chromium
@@ -8,8 +8,8 @@ tool (
 )
 
 require (
-	github.com/chromedp/cdproto v0.159.0
-	github.com/chromedp/chromedp v0.23.0
+	github.com/chromedp/cdproto v0.162.8
+	github.com/chromedp/chromedp v0.25.0
 	github.com/hinshun/vt10x v0.0.0-20220301184237-5011da428d02
 )
 
