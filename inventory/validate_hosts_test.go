@@ -262,6 +262,12 @@ f:13:34: spec.hosts[0].taints[0].value: "c d" is not a valid taint value; want a
       ssh: {hostKeys: [ssh-ed25519 AAAAC3NzaC1lZDI1NTE5AAAAIC5GlJnXFZmRCWJ4uEkuZLJ3zDmYPXLw9f4DqCtVQuQY cp-1]}
 `},
 		{
+			name: "a DSA host key", old: "      address: 192.0.2.11\n", with: `      address: 192.0.2.11
+      ssh: {hostKeys: [ssh-dss AAAAB3NzaC1kc3M]}
+`,
+			want: `f:13:24: warning: spec.hosts[0].ssh.hostKeys[0]: a DSA key, which is ignored; pin another key of the host instead`,
+		},
+		{
 			name: "an invalid host key",
 			old:  "      address: 192.0.2.11\n", with: `      address: 192.0.2.11
       ssh: {hostKeys: [ssh-ed25519 AAAA]}

@@ -73,6 +73,8 @@ func (v *validator) hostKeys(path string, keys []string) {
 			v.err(at, "a private key", "want the host's public key; keep the private key out of this file")
 		case strings.HasPrefix(line, "SHA256:"), strings.HasPrefix(line, "MD5:"):
 			v.err(at, "a fingerprint, not a key", want)
+		case strings.HasPrefix(line, "ssh-dss "):
+			v.warn(at, "a DSA key, which is ignored", "pin another key of the host instead")
 		case err != nil:
 			v.err(at, "not an SSH public key", want)
 		case len(options) > 0:

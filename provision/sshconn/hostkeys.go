@@ -35,6 +35,9 @@ func newVerifier(cfg Config) (*verifier, error) {
 	}
 	v.address = strings.ToLower(v.address)
 	for i, line := range cfg.HostKeys {
+		if strings.HasPrefix(line, "ssh-dss ") { // the library cannot read it
+			continue
+		}
 		key, _, _, _, err := ssh.ParseAuthorizedKey([]byte(line))
 		if err != nil {
 			return nil, fmt.Errorf("%s: pinned host key %d of the inventory: %w", cfg.Name, i+1, err)
@@ -43,6 +46,9 @@ func newVerifier(cfg Config) (*verifier, error) {
 	}
 	if len(v.pinned) > 0 {
 		return v, nil
+	}
+	if len(cfg.HostKeys) > 0 {
+		return nil, fmt.Errorf("%s: the inventory pins only a DSA host key, which cannot be verified; pin another key of the host", cfg.Name)
 	}
 	cb, err := KnownHosts(cfg.KnownHosts...)
 	if err != nil {
