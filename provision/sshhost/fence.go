@@ -50,7 +50,7 @@ func (f *fence) refusal(name string, err error) error {
 	if f == nil || !errors.As(err, &run) {
 		return err
 	}
-	_, by, refused := cutLast(run.Stderr, fencedMark)
+	_, by, refused := strings.CutLast(run.Stderr, fencedMark)
 	gone := strings.Contains(run.Stderr, f.dir+"/fence: No such file")
 	if !gone && (run.Code != exitFenced || !refused) {
 		return err
@@ -66,11 +66,4 @@ func parseHolder(text string) host.Holder {
 	var who host.Holder
 	_ = json.Unmarshal([]byte(strings.TrimSpace(text)), &who) // truncated JSON gives an unknown holder
 	return who
-}
-
-func cutLast(s, sep string) (before, after string, found bool) {
-	if i := strings.LastIndex(s, sep); i >= 0 {
-		return s[:i], s[i+len(sep):], true
-	}
-	return s, "", false
 }

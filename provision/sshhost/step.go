@@ -191,7 +191,7 @@ const stepMark = "ha-install-step "
 // parse reads the last line of the follow script: "BOOT-ID SECONDS / RESULT CODE STATUS
 // SECONDS" or "BOOT-ID SECONDS / lost BOOT-ID".
 func (f *follower) parse(text string) error {
-	_, line, _ := cutLast(text, stepMark)
+	_, line, _ := strings.CutLast(text, stepMark)
 	before, after, _ := strings.Cut(strings.TrimSpace(line), "/")
 	// "began" is empty if the main process died before writing it
 	began, end := strings.Fields(before), strings.Fields(after)

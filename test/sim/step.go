@@ -34,7 +34,7 @@ func (h *Host) Step(ctx context.Context, s host.Step) (result host.StepResult, e
 			result.Attached = true
 			return nil
 		}
-		kind, _, _ := cutLast(s.ID, "-")
+		kind, _, _ := strings.CutLast(s.ID, "-")
 		for id := range h.steps {
 			if strings.HasPrefix(id, kind+"-") {
 				h.w.t.Errorf("sim: %s: step %s is begun while %s runs", h.name, s.ID, id)
@@ -59,14 +59,6 @@ func (h *Host) Step(ctx context.Context, s host.Step) (result host.StepResult, e
 	}
 	result.Ended = time.Now()
 	return result, err
-}
-
-func cutLast(s, sep string) (string, string, bool) {
-	i := strings.LastIndex(s, sep)
-	if i < 0 {
-		return s, "", false
-	}
-	return s[:i], s[i+len(sep):], true
 }
 
 // follow polls a step once.
