@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"regexp"
 	"strings"
+	"unicode/utf8"
 
 	"go.yaml.in/yaml/v4"
 )
@@ -123,11 +124,12 @@ func JSON(data []byte) ([]byte, error) {
 	if err := json.Unmarshal(text, new(json.RawMessage)); !errors.As(err, &syntax) {
 		return text, err
 	}
-	at, cause := max(int(syntax.Offset)-1, 0), syntax.Error()
-	if name := Lookalike(string(text[at:min(at+3, len(text))])); name != "" {
-		cause = name
-	} else if strings.Contains(cause, "unexpected end") {
+	last, size := utf8.DecodeLastRune(text[:syntax.Offset]) // the offset is behind the wrong character
+	at, cause := int(syntax.Offset)-size, syntax.Error()
+	if strings.Contains(cause, "unexpected end") {
 		cause = "the file is empty or cut off"
+	} else if name := lookalike(last); name != "" {
+		cause = name
 	}
 	return nil, faultAt(text, at, "not JSON: "+cause, "use the file as it was written")
 }

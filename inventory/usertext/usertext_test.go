@@ -50,7 +50,10 @@ func TestErrorsNameTheCauseAndNoSecret(t *testing.T) {
 		{Decode, "\xff\xfe\x00\x00a\x00\x00\x00", "UTF-32"},
 		{Decode, "\n<!DOCTYPE html>", "a web page"},
 		{JSON, "{\n“a”: 1}", "line 2: not JSON: a curly quotation mark"},
+		{JSON, "{\"a\":\u00a01}", "a no-break space"},
+		{JSON, "{\"a\": 1}\n\u200b", "line 2: not JSON: an invisible character"},
 		{JSON, `{"a": `, "cut off"},
+		{JSON, `{"a": "“`, "cut off"},
 		{JSON, "", "empty"},
 	} {
 		if _, err := r.read([]byte(r.text)); err == nil || !strings.Contains(err.Error(), r.want) || strings.Contains(err.Error(), "a2V5") {
