@@ -38,7 +38,8 @@ func CycloneDX(subject Component, parts []Component) ([]byte, error) {
 	bom.Metadata, bom.Components = &cdx.Metadata{Component: &all[0]}, new(all[1:])
 	var out bytes.Buffer
 	encoder := cdx.NewBOMEncoder(&out, cdx.BOMFileFormatJSON).SetPretty(true).SetEscapeHTML(false)
-	if err := encoder.Encode(bom); err != nil {
+	// Scanners refuse a version that they do not know, so it does not follow the library's.
+	if err := encoder.EncodeVersion(bom, cdx.SpecVersion1_6); err != nil {
 		return nil, fmt.Errorf("encode the SBOM: %w", err)
 	}
 	return out.Bytes(), nil
