@@ -70,7 +70,8 @@ func New(t testing.TB, opts Options) *Server {
 		s.quota.left.Store(math.MaxInt64)
 	}
 	s.ClientKey, s.KeyFile = newKeyFile(t)
-	s.config = &ssh.ServerConfig{PublicKeyCallback: s.authorize}
+	// OpenSSH hangs up after six wrong keys. The library allows twice its MaxAuthTries.
+	s.config = &ssh.ServerConfig{PublicKeyCallback: s.authorize, MaxAuthTries: 3}
 	for _, k := range s.opts.HostKeys {
 		s.config.AddHostKey(k)
 	}
