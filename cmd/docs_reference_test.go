@@ -138,6 +138,10 @@ type sharedPassage struct{ heading, text string }
 func TestReferenceOfTheVerbsIsCurrent(t *testing.T) {
 	r := verbReference{root: Commands()}
 	r.verbs = availableVerbs(r.root)
+	r.root.PersistentFlags().VisitAll(plainSwitch)
+	for _, c := range r.verbs {
+		c.Flags().VisitAll(plainSwitch)
+	}
 	r.flags = sharedFlags(r.root, r.verbs)
 	r.passages = []sharedPassage{
 		{"Interrupts", cli.InterruptHelp},

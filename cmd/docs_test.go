@@ -88,6 +88,17 @@ func withoutSubjects(page string) string {
 	return strings.Join(parts, "```")
 }
 
+func TestEachVerbsHelpShowsItsSwitchesPlainly(t *testing.T) {
+	for _, c := range verbs(newRoot()) {
+		var help strings.Builder
+		line := append(strings.Fields(c.CommandPath())[1:], "--help")
+		Execute(t.Context(), line, nil, &help, &help)
+		if !strings.Contains(help.String(), " --debug  ") || strings.Contains(help.String(), "true|false") {
+			t.Errorf("%q:\n%s", line, &help)
+		}
+	}
+}
+
 // TestTheManualNamesCommandsAndFlagsThatExist tries the command lines of the
 // README and the manual against the program's own verbs and flags.
 func TestTheManualNamesCommandsAndFlagsThatExist(t *testing.T) {

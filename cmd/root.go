@@ -145,7 +145,19 @@ before and after every change.`,
 	addTask(root, "Repair", newReplace(), newRecover(), newRestore())
 	root.AddCommand(newVersion())
 	cli.Group(root)
+	usage := root.UsageFunc()
+	root.SetUsageFunc(func(c *cobra.Command) error {
+		c.Flags().VisitAll(plainSwitch)
+		return usage(c)
+	})
 	return root
+}
+
+// plainSwitch keeps "[=true|false]" out of a flag's help, by hiding the value's IsBoolFlag.
+func plainSwitch(f *pflag.Flag) {
+	if f.Value.Type() == "bool" {
+		f.Value = struct{ pflag.Value }{f.Value}
+	}
 }
 
 // addTask adds verbs under a heading of --help. The manual's index has the same headings.
