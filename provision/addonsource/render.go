@@ -44,7 +44,7 @@ func (s *Source) Render(ctx context.Context, to Target) (r Rendered, err error) 
 	}
 	if s.Chart != "" {
 		in := helm.Cluster{Kubernetes: s.kubernetes, APIs: to.APIs, Lookup: to.Lookup, Upgrade: to.Upgrade, Revision: to.Revision, Now: to.Now}
-		if r.Release, err = s.chart().Render(in); err != nil {
+		if r.Release, err = s.chart().Render(ctx, in); err != nil {
 			return Rendered{}, cmp.Or(ctx.Err(), fmt.Errorf("cannot render %s: %w", s.Location(), err))
 		}
 		all = r.Release.All()

@@ -7,6 +7,7 @@ package helm
 import (
 	"bytes"
 	"cmp"
+	"context"
 	"errors"
 	"fmt"
 	"maps"
@@ -89,7 +90,7 @@ func (c Chart) load() (*chart.Chart, map[string]any, error) {
 }
 
 // Render runs the chart's templates.
-func (c Chart) Render(in Cluster) (*Rendering, error) {
+func (c Chart) Render(ctx context.Context, in Cluster) (*Rendering, error) {
 	loaded, values, err := c.load()
 	if err != nil {
 		return nil, err
@@ -120,7 +121,7 @@ func (c Chart) Render(in Cluster) (*Rendering, error) {
 	if err != nil {
 		return nil, err
 	}
-	files, err := engine.Engine{CustomTemplateFuncs: in.functions()}.Render(loaded, top)
+	files, err := engine.Engine{CustomTemplateFuncs: in.functions()}.RenderWithContext(ctx, loaded, top)
 	if err != nil {
 		return nil, err
 	}

@@ -22,9 +22,6 @@ import (
 	"github.com/ha-install/ha-install/inventory/usertext"
 )
 
-// Helm 4.3 has dropped its limit for one file, which large definitions exceed. Ours is for the whole chart.
-func init() { archive.MaxDecompressedFileSize = usertext.UnpackedLimit.Bytes() }
-
 // read loads the chart, once it knows that all of it is within the limit. Helm limits each archive
 // alone, and a chart may have any number of them.
 func (c Chart) read() (*chart.Chart, error) {
