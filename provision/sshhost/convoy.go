@@ -108,7 +108,7 @@ func (l *link) deliver(ctx context.Context, c *convoy, shell *rootShell, m *memb
 	}
 	l.disband(c)
 	select {
-	case <-received:
+	case <-received: //nolint:errcheck // only the end of the wait counts
 	case <-m.gone:
 	}
 	return errDisbanded

@@ -228,7 +228,7 @@ func upload(ctx context.Context, h host.Host, f File, from Source, offset int64,
 	default:
 		stop()
 		r.Close()
-		<-failed
+		<-failed //nolint:errcheck // the two lines above cause it
 	}
 	return explain(err)
 }
