@@ -61,7 +61,7 @@ func putBackup(t *testing.T, inventoryFile string, at time.Time, recipients stri
 // recipientFiles writes an age recipients file and the matching identity file.
 func recipientFiles(t *testing.T) (recipients, identity string) {
 	t.Helper()
-	id, err := agelib.GenerateX25519Identity()
+	id, err := agelib.GenerateHybridIdentity()
 	if err != nil {
 		t.Fatal(err)
 	}

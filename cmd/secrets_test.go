@@ -111,7 +111,7 @@ func readMarkedSecrets(t *testing.T) []string {
 	}
 	t.Setenv("AWS_PROFILE", "")
 	withSOPS(t, contentOf(t, markedDir+"/decrypted.yaml"))
-	identity, err := age.GenerateX25519Identity()
+	identity, err := age.GenerateHybridIdentity()
 	if err != nil {
 		t.Fatal(err)
 	}

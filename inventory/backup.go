@@ -80,14 +80,7 @@ func (v *validator) backup() {
 		v.err("spec.backup.keep", fmt.Sprintf("%d backups", b.Keep), "want 1 or more")
 	}
 	v.log(b)
-	for i, r := range b.Recipients { // not quoted: it may be a secret key by mistake
-		at := fmt.Sprintf("spec.backup.recipients[%d]", i)
-		if strings.HasPrefix(r, "AGE-SECRET-KEY-") {
-			v.err(at, "a secret key", "want the public key, age1...; keep the secret key out of this file")
-		} else if _, err := age.ParseRecipients(strings.NewReader(r)); err != nil || strings.ContainsAny(r, "\n\r") {
-			v.err(at, "not an age recipient", "want the public key that age-keygen prints, age1...")
-		}
-	}
+	v.recipients(b.Recipients)
 	if b.Schedule != "" {
 		v.scheduledCopies()
 	}
@@ -130,5 +123,24 @@ func (v *validator) schedule(b Backup) {
 		v.err(path, strictyaml.Quote(b.Schedule)+" is not a duration", interval+`; or a cron expression, such as "0 2 * * *"`)
 	case d < shortestSchedule, d > longestSchedule, d%time.Second != 0:
 		v.err(path, b.Schedule+" is not a supported interval", interval)
+	}
+}
+
+// recipients quotes no key, because it may be a secret one by mistake.
+func (v *validator) recipients(keys []string) {
+	var kinds []bool // of the valid ones: post-quantum or not
+	for i, r := range keys {
+		at := fmt.Sprintf("spec.backup.recipients[%d]", i)
+		if strings.HasPrefix(r, "AGE-SECRET-KEY-") {
+			v.err(at, "a secret key", "want the public key, age1...; keep the secret key out of this file")
+		} else if _, err := age.ParseRecipients(strings.NewReader(r)); err != nil || strings.ContainsAny(r, "\n\r") {
+			v.err(at, "not an age recipient", "want the public key that age-keygen prints, age1...")
+		} else {
+			kinds = append(kinds, strings.HasPrefix(r, "age1pq1"))
+		}
+	}
+	if len(slices.Compact(kinds)) > 1 {
+		v.warn("spec.backup.recipients", "every backup will fail, because age cannot mix post-quantum keys (age1pq1...) with classic ones",
+			"list one kind only; age-keygen -pq=false makes a classic key")
 	}
 }

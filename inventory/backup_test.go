@@ -4,13 +4,23 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"filippo.io/age"
 )
 
 const aRecipient = "age1ql3z7hjy54pw3hyww5ayyfg7zqgvc7w3j2elw8zmrj2kg5sfn9aqmcac8p"
 
 func TestBackup(t *testing.T) {
 	with := func(fields string) string { return "  backup: {" + fields + "}\n  software:\n" }
+	hybrid, err := age.GenerateHybridIdentity()
+	if err != nil {
+		t.Fatal(err)
+	}
+	postQuantum := hybrid.Recipient().String()
 	for _, r := range []row{
+		{name: "a post-quantum recipient", with: with("schedule: 6h, recipients: [" + postQuantum + "]")},
+		{name: "recipients of both kinds", with: with("recipients: [" + aRecipient + ", " + postQuantum + "]"),
+			want: "f:26:12: warning: spec.backup.recipients: every backup will fail, because age cannot mix post-quantum keys (age1pq1...) with classic ones; list one kind only; age-keygen -pq=false makes a classic key"},
 		{name: "a schedule", with: with("schedule: 6h, recipients: [" + aRecipient + "]")},
 		{name: "a schedule without recipients", with: with("schedule: 6h"),
 			want: "f:26:3: warning: spec.backup: scheduled backups will hold no keys: neither the CA set nor the encryption-at-rest key; list age recipients in spec.backup.recipients"},

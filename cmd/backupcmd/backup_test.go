@@ -22,7 +22,7 @@ import (
 // a flag names others.
 func TestWhoCanOpenTheKeys(t *testing.T) {
 	recipient := func() string {
-		id, err := agelib.GenerateX25519Identity()
+		id, err := agelib.GenerateHybridIdentity()
 		if err != nil {
 			t.Fatal(err)
 		}

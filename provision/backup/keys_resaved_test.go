@@ -2,22 +2,49 @@ package backup
 
 import (
 	"bytes"
+	"errors"
 	"fmt"
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"filippo.io/age"
 
+	"github.com/ha-install/ha-install/templates"
 	"github.com/ha-install/ha-install/test/resaved"
 )
 
-func TestResavedKeyFiles(t *testing.T) {
-	id, err := age.GenerateX25519Identity()
+func TestBothKindsOfKeyFiles(t *testing.T) {
+	classic, err := age.GenerateX25519Identity() //nolint:staticcheck // age-keygen made these before 1.4
 	if err != nil {
 		t.Fatal(err)
 	}
-	secret, public := id.String(), id.Recipient().String()
+	hybrid, err := age.GenerateHybridIdentity()
+	if err != nil {
+		t.Fatal(err)
+	}
+	for secret, public := range map[string]string{classic.String(): classic.Recipient().String(), hybrid.String(): hybrid.Recipient().String()} {
+		wantResavedKeysRead(t, secret, public)
+		wantSealOpened(t, secret, public)
+	}
+}
+
+func wantSealOpened(t *testing.T, secret, public string) {
+	t.Helper()
+	s, badRecipient := SealFor([]string{public}, "", "")
+	by, badIdentity := LoadIdentities(resaved.File(t, secret), "")
+	var sealed strings.Builder
+	if err := errors.Join(badRecipient, badIdentity, seal(&sealed, []templates.File{{Path: "/key", Content: []byte("text")}}, s, time.Now())); err != nil {
+		t.Fatal(err)
+	}
+	if files, err := OpenKeys(resaved.File(t, sealed.String()), by); err != nil || string(files["/key"]) != "text" {
+		t.Errorf("%.10s: %q, %v", public, files, err)
+	}
+}
+
+func wantResavedKeysRead(t *testing.T, secret, public string) {
+	t.Helper()
 	for form, text := range resaved.Pasted("# a key\n" + secret + "\n") {
 		if got, err := LoadIdentities(resaved.File(t, text), ""); err != nil || len(got) != 1 || fmt.Sprint(got[0]) != secret {
 			t.Errorf("identity, %s: %v", form, err)

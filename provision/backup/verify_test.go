@@ -19,7 +19,7 @@ import (
 // recipient returns a Seal and the new identity that opens it.
 func recipient(t testing.TB) (Seal, age.Identity) {
 	t.Helper()
-	id, err := age.GenerateX25519Identity()
+	id, err := age.GenerateHybridIdentity()
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -249,16 +249,16 @@ func TestKeysOpenOnlyForRecipients(t *testing.T) {
 	}
 	for name, f := range map[string]func() (Seal, error){
 		"an invalid recipient":      func() (Seal, error) { return SealFor([]string{"age1nobody"}, "", "") },
-		"a secret key as recipient": func() (Seal, error) { return SealFor([]string{id.(*age.X25519Identity).String()}, "", "") },
+		"a secret key as recipient": func() (Seal, error) { return SealFor([]string{id.(*age.HybridIdentity).String()}, "", "") },
 		"a passphrase and recipients": func() (Seal, error) {
-			return SealFor([]string{id.(*age.X25519Identity).Recipient().String()}, "", passphrase(t, "x"))
+			return SealFor([]string{id.(*age.HybridIdentity).Recipient().String()}, "", passphrase(t, "x"))
 		},
 		"an empty passphrase":      func() (Seal, error) { return SealFor(nil, "", passphrase(t, "\n")) },
 		"a file that is not there": func() (Seal, error) { return SealFor(nil, filepath.Join(t.TempDir(), "none"), "") },
 	} {
 		if s, err := f(); err == nil || !s.None() {
 			t.Errorf("%s: %v", name, err)
-		} else if strings.Contains(err.Error(), "AGE-SECRET-KEY-1") {
+		} else if strings.Contains(err.Error(), id.(*age.HybridIdentity).String()[:18]) {
 			t.Errorf("%s: the error shows the key: %v", name, err)
 		}
 	}

@@ -48,7 +48,7 @@ func bundleFile(t *testing.T) string {
 
 // source makes a backup of a real API server's data, with a Secret that is
 // encrypted at rest, three ConfigMaps and a CustomResource of its own kind.
-func source(t *testing.T, bundle string, id *age.X25519Identity) backup.Entry {
+func source(t *testing.T, bundle string, id *age.HybridIdentity) backup.Entry {
 	t.Helper()
 	ctx := t.Context()
 	encryption := templates.EncryptionConfig([templates.EncryptionKeySize]byte{1})
@@ -98,7 +98,7 @@ func source(t *testing.T, bundle string, id *age.X25519Identity) backup.Entry {
 }
 
 // taken takes a backup of the source as `backup create` does, with keys.
-func taken(t *testing.T, d *drill, encryption []byte, id *age.X25519Identity) backup.Entry {
+func taken(t *testing.T, d *drill, encryption []byte, id *age.HybridIdentity) backup.Entry {
 	t.Helper()
 	c, err := clientv3.New(clientv3.Config{Endpoints: []string{"https://" + d.keys.etcd}, TLS: d.keys.client()})
 	if err != nil {
@@ -150,7 +150,7 @@ func countOf(r Result, resource string) (int64, map[string]int64) {
 
 func TestBootCountsWhatWasBackedUp(t *testing.T) {
 	bundle := bundleFile(t)
-	id, err := age.GenerateX25519Identity()
+	id, err := age.GenerateHybridIdentity()
 	if err != nil {
 		t.Fatal(err)
 	}

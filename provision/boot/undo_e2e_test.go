@@ -47,7 +47,7 @@ func createPod(ctx context.Context, client kubernetes.Interface, namespace, app 
 }
 
 // shopInDeletion backs up an API server with a pod, a webhook that fails closed, and a namespace whose Secret is already gone.
-func shopInDeletion(t *testing.T, o Options, id *age.X25519Identity) backup.Entry {
+func shopInDeletion(t *testing.T, o Options, id *age.HybridIdentity) backup.Entry {
 	t.Helper()
 	dir, err := newScratch(t.TempDir())
 	if err != nil {
@@ -83,7 +83,7 @@ func shopInDeletion(t *testing.T, o Options, id *age.X25519Identity) backup.Entr
 }
 
 func TestWhatIsMadeOfARealBackup(t *testing.T) {
-	id, err := age.GenerateX25519Identity()
+	id, err := age.GenerateHybridIdentity()
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -2,6 +2,7 @@ package snapshot
 
 import (
 	"fmt"
+	"regexp"
 	"strings"
 
 	"github.com/ha-install/ha-install/provision/backup"
@@ -34,5 +35,9 @@ func (b Result) String() string {
 	if m.Keys == nil {
 		return text + "\nkeys      none"
 	}
-	return text + fmt.Sprintf("\nkeys      the CA set and the encryption-at-rest key, encrypted for %s", strings.Join(m.Keys.SealedFor, ", "))
+	recipients := longKey.ReplaceAllString(strings.Join(m.Keys.SealedFor, ", "), "$1...")
+	return text + "\nkeys      the CA set and the encryption-at-rest key, encrypted for " + recipients
 }
+
+// longKey is a post-quantum recipient, whose 2,000 characters would fill the screen.
+var longKey = regexp.MustCompile(`(age1pq1\w{24})\w+`)

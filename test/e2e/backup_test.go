@@ -24,7 +24,7 @@ import (
 func backups(t *testing.T) {
 	path := writeInventory(t, nil, nil)
 	awaitFaultless(t, path, time.Minute)
-	id, err := age.GenerateX25519Identity()
+	id, err := age.GenerateHybridIdentity()
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -138,7 +138,7 @@ func everyDeclaredItem(t *testing.T) {
 
 func aRecipient(t *testing.T) string {
 	t.Helper()
-	id, err := age.GenerateX25519Identity()
+	id, err := age.GenerateHybridIdentity()
 	if err != nil {
 		t.Fatal(err)
 	}

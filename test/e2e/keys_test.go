@@ -204,7 +204,7 @@ func rotateServiceAccountKey(t *testing.T) {
 func keysOnNewHosts(t *testing.T) {
 	needUndisturbed(t)
 	path, store, identity := writeInventory(t, nil, nil), t.TempDir(), filepath.Join(t.TempDir(), "identity")
-	id, err := age.GenerateX25519Identity()
+	id, err := age.GenerateHybridIdentity()
 	if err == nil {
 		err = os.WriteFile(identity, []byte(id.String()+"\n"), 0o600)
 	}

@@ -23,7 +23,7 @@ func reset(t *testing.T) { resetOf(t, baseHosts, masters) }
 // resetOf checks that a reset needs the cluster's name, stops everything, and moves keys and
 // data aside. It must leave a backup that the inventory's recipients can decrypt.
 func resetOf(t *testing.T, hosts, controlPlanes []string) {
-	id, err := age.GenerateX25519Identity()
+	id, err := age.GenerateHybridIdentity()
 	if err != nil {
 		t.Fatal(err)
 	}

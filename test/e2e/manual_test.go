@@ -75,7 +75,7 @@ func runShownCommands(t *testing.T, block string) int {
 // withShownBackups writes the lab's inventory with the page's spec.backup, and the files that the
 // reader makes for it. Only the recipient and the S3 server differ from the page.
 func withShownBackups(t *testing.T, block string, bucket *s3server.Server) string {
-	id, err := age.GenerateX25519Identity()
+	id, err := age.GenerateHybridIdentity()
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -45,7 +45,7 @@ type logged struct {
 
 // moments needs no backup on this machine: all comes from the masters and from the bucket.
 func moments(t *testing.T) {
-	id, err := age.GenerateX25519Identity()
+	id, err := age.GenerateHybridIdentity()
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -40,7 +40,7 @@ func restoredElsewhere(t *testing.T) {
 	before := writeInventory(t, nil, nil)
 	ha(t, "apply", "--yes", before).want(t, 0)
 	store, identity := t.TempDir(), filepath.Join(t.TempDir(), "identity")
-	id, err := age.GenerateX25519Identity()
+	id, err := age.GenerateHybridIdentity()
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -37,7 +37,7 @@ const (
 // even with a master off. Status must report its age, and it must verify, including its keys.
 // Copies must reach SFTP, S3 and the other masters, even one that was off at the time.
 func backupsBySchedule(t *testing.T) {
-	id, err := age.GenerateX25519Identity()
+	id, err := age.GenerateHybridIdentity()
 	if err != nil {
 		t.Fatal(err)
 	}

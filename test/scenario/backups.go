@@ -20,7 +20,7 @@ func BackupsIn(w *sim.World) snapshot.Options { return snapshot.Options{Director
 // NewSeal returns a Seal for a new age identity, and the path of the identity file.
 func NewSeal(t *testing.T) (backup.Seal, string) {
 	t.Helper()
-	id, err := age.GenerateX25519Identity()
+	id, err := age.GenerateHybridIdentity()
 	if err != nil {
 		t.Fatal(err)
 	}
