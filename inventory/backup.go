@@ -131,9 +131,10 @@ func (v *validator) recipients(keys []string) {
 	var kinds []bool // of the valid ones: post-quantum or not
 	for i, r := range keys {
 		at := fmt.Sprintf("spec.backup.recipients[%d]", i)
+		_, err := age.ParseRecipients(strings.NewReader(r)) //nolint:staticcheck // classic keys must go on working
 		if strings.HasPrefix(r, "AGE-SECRET-KEY-") {
 			v.err(at, "a secret key", "want the public key, age1...; keep the secret key out of this file")
-		} else if _, err := age.ParseRecipients(strings.NewReader(r)); err != nil || strings.ContainsAny(r, "\n\r") {
+		} else if err != nil || strings.ContainsAny(r, "\n\r") {
 			v.err(at, "not an age recipient", "want the public key that age-keygen prints, age1...")
 		} else {
 			kinds = append(kinds, strings.HasPrefix(r, "age1pq1"))

@@ -71,7 +71,7 @@ func SealFor(recipients []string, recipientsFile, passphraseFile string) (Seal, 
 
 // add parses recipients, one per line.
 func (s *Seal) add(text string) error {
-	found, err := age.ParseRecipients(strings.NewReader(text))
+	found, err := age.ParseRecipients(strings.NewReader(text)) //nolint:staticcheck // classic keys must go on working
 	if err != nil {
 		return explainKeys(err, text, "AGE-SECRET-KEY-", "this is a secret key; age-keygen -y prints its recipient")
 	}
