@@ -200,21 +200,23 @@ func TestNoHostJoinsWhileAComponentHasNoLeader(t *testing.T) {
 	lease := func(renewed string) {
 		w.API.Set("leases", "kube-system", "kube-scheduler", kubeapi.Object{"spec": kubeapi.Object{"holderIdentity": "cp-1_x", "renewTime": renewed}})
 	}
-	lease("2020-01-01T00:00:00.000000Z")
 	before := len(w.Host("w-2").Files)
-	ctx, cancel := context.WithCancel(context.Background())
-	defer cancel()
-	_, err := scenario.ApplyAll(ctx, w, scenario.WithoutCA(more), dirs[1], nil, func(e phase.Event) {
-		if e.Kind == phase.Waiting && strings.Contains(e.Message, "kube-scheduler: last leader cp-1") {
-			cancel() // do not wait for the whole failover timeout
+	for _, dead := range []time.Duration{7 * time.Second, 24 * time.Hour} { // the first still holds its lease
+		lease(time.Now().Add(-dead).UTC().Format("2006-01-02T15:04:05.000000Z"))
+		ctx, cancel := context.WithCancel(context.Background())
+		_, err := scenario.ApplyAll(ctx, w, scenario.WithoutCA(more), dirs[1], nil, func(e phase.Event) {
+			if e.Kind == phase.Waiting && strings.Contains(e.Message, "kube-scheduler: last leader cp-1") {
+				cancel() // do not wait for the whole failover timeout
+			}
+		})
+		cancel()
+		var noLeader *gate.NoLeaderError
+		if !errors.As(err, &noLeader) || !strings.Contains(err.Error(), "kube-scheduler: last leader cp-1") {
+			t.Errorf("dead for %s: error %v", dead, err)
 		}
-	})
-	var noLeader *gate.NoLeaderError
-	if !errors.As(err, &noLeader) || !strings.Contains(err.Error(), "kube-scheduler: last leader cp-1") {
-		t.Errorf("error %v", err)
-	}
-	if now := len(w.Host("w-2").Files); now != before {
-		t.Errorf("w-2 had %d files, now %d: want it untouched", before, now)
+		if now := len(w.Host("w-2").Files); now != before {
+			t.Fatalf("dead for %s: w-2 had %d files, now %d: want it untouched", dead, before, now)
+		}
 	}
 	lease("2999-01-01T00:00:00.000000Z")
 	scenario.MustApply(t, w, scenario.WithoutCA(more), dirs[1])

@@ -43,9 +43,9 @@ func LeadersRenewedWithin(s *session.Session, within time.Duration) phase.Check 
 }
 
 // LeadersBeforeJoin blocks joins while all controller-managers or all schedulers are down,
-// because nothing would approve the new Nodes.
+// because nothing would approve the new Nodes. One that has just died still holds its lease.
 func LeadersBeforeJoin(s *session.Session) phase.Check {
-	led := LeadersElected(s)
+	led := LeadersRenewedWithin(s, timing.LeaseRenewalWindow)
 	return phase.Check{Name: led.Name, Run: func(ctx context.Context) error {
 		waiting, cancel := timing.WithTimeout(ctx, timing.LeaderTakeoverTimeout, timing.SurveyTrips)
 		defer cancel()

@@ -14,6 +14,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/ha-install/ha-install/templates/timing"
 	"github.com/ha-install/ha-install/test/fault"
 	"github.com/ha-install/ha-install/test/lab"
 )
@@ -81,6 +82,7 @@ done`)
 	})
 	take("cp-1")
 	take("cp-2")
+	time.Sleep(timing.LeaseRenewalWindow) // until then, a dead leader looks like a living one
 	r := refusedOnCluster(t, path, "cp-4", 10, "kube-scheduler", "ha-install status")
 	t.Logf("with no scheduler a join was refused in %s:\n%s", r.took.Round(100*time.Millisecond), r.stderr)
 	for _, host := range masters {
@@ -181,11 +183,14 @@ func faults7and2(t *testing.T) {
 	if len(moments) > 0 {
 		t.Errorf("%d faults were never triggered", len(moments))
 	}
-	waited := slices.ContainsFunc(r.events(t), func(e event) bool {
-		return e.Phase == "join" && e.Host == "cp-4" && e.Kind == "waiting" && strings.Contains(e.Message, leader)
-	})
-	if !waited {
-		t.Errorf("no gate of the join waited for %s, the leader that was cut off\n%s", leader, r.tail())
+	var waits string
+	for _, e := range r.events(t) {
+		if e.Phase == "join" && e.Host == "cp-4" && e.Kind == "waiting" {
+			waits += e.Message + "\n"
+		}
+	}
+	if !strings.Contains(waits, leader) {
+		t.Errorf("no gate of the join waited for %s, the leader that was cut off; it waited for:\n%s", leader, waits)
 	}
 	four := append(slices.Clone(masters), "cp-4")
 	wantMembers(t, four)
