@@ -11,6 +11,7 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -96,6 +97,7 @@ func TestCluster(t *testing.T) {
 		t.Fatalf("there is no suite %q; there are %q", *suite, slices.Sorted(maps.Keys(suites())))
 	}
 	*long = *long || *suite != quickSuite
+	removeSpares(t)
 	for i, part := range parts {
 		began := time.Now()
 		worstSteal.Store(0)
@@ -114,6 +116,18 @@ func TestCluster(t *testing.T) {
 			t.Fatalf("%s went wrong: what follows would stand on it", part.name)
 		}
 		startOver(t)
+	}
+}
+
+// removeSpares takes away the extra hosts of an earlier suite. Their etcd and API servers would
+// keep a core busy. A part that runs alone may need them.
+func removeSpares(t *testing.T) {
+	t.Helper()
+	if strings.Contains(flag.Lookup("test.run").Value.String(), "/") || theLab.OnlyContainers() != nil {
+		return
+	}
+	if err := theLab.Remove(t.Context(), moreHosts...); err != nil {
+		t.Fatal(err)
 	}
 }
 
