@@ -133,7 +133,9 @@ func ipv6OnlyRestore(t *testing.T) {
 		onlyIPv6(d)
 		d.spec()["backup"], d.spec()["certificates"] = map[string]string{"schedule": "1h"}, map[string]bool{"autoRenew": true}
 	})).want(t, 0)
-	shell(t, "cp-1", "systemctl start "+templates.BackupService+" "+templates.RenewalService)
+	for _, host := range masters { // the hour decides whose turn it is
+		shell(t, host, "systemctl start "+templates.BackupService+" "+templates.RenewalService)
+	}
 	if found := onEach(t, masters, "find "+templates.BackupDir+" -type f 2>/dev/null; exit 0"); found["cp-1"]+found["cp-2"]+found["cp-3"] == "" {
 		t.Error("no master has taken a backup")
 	}
