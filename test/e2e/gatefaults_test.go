@@ -119,9 +119,10 @@ func awaitStatus(t *testing.T, what string, good func(status) bool) {
 }
 
 // How long the cuts last: longer than an election, and long enough for the
-// installer to notice that its connections are dead.
+// installer to notice that its connections are dead. A join may lose 10 s at the leader's
+// API server before it looks at the quorum.
 const (
-	leaderCut   = 12 * time.Second
+	leaderCut   = 30 * time.Second
 	operatorCut = 20 * time.Second
 )
 
