@@ -102,8 +102,12 @@ func theManualsAlert(t *testing.T) {
 // mirror and no backup. The second time, the survivor has lost its data too.
 func theManualsNight(t *testing.T) {
 	_, section, _ := strings.Cut(manualFile(t, "recovery.md"), "### Two masters are lost, and the only backups")
-	lines := regexp.MustCompile(`(?m)^   ha-install (.*)$`).FindAllStringSubmatch(section, 5)
-	plan, recovery, list, fetch, save := lines[0][1], lines[1][1]+" --confirm "+clusterName, lines[2][1], lines[3][1], lines[4][1]
+	section, _, _ = strings.Cut(section, "\n## ")
+	lines := regexp.MustCompile(`(?m)^   ha-install (.*)$`).FindAllStringSubmatch(section, -1)
+	if len(lines) != 3 {
+		t.Fatalf("want three commands in the manual's section: %q", lines)
+	}
+	plan, recovery, save := lines[0][1], lines[1][1]+" --confirm "+clusterName, lines[2][1]
 	makeConfigMap(t, "before-the-night")
 	scheduleNightly(t)
 	backup := awaitScheduled(t, masters, 1, 2*time.Minute)[0]
@@ -111,9 +115,8 @@ func theManualsNight(t *testing.T) {
 	for _, host := range lost {
 		turnOff(t, host)
 	}
-	ours := strings.NewReplacer("cp-2,cp-3", strings.Join(lost, ","), "prod/NAME", clusterName+"/"+filepath.Base(backup.Path))
 	typed := func(t *testing.T, code int, line string) result {
-		return shown(t, code, strings.Fields(ours.Replace(line))...)
+		return shown(t, code, strings.Fields(strings.ReplaceAll(line, "cp-2,cp-3", strings.Join(lost, ",")))...)
 	}
 	t.Run("from its data", func(t *testing.T) {
 		goOffline(t)
@@ -123,10 +126,9 @@ func theManualsNight(t *testing.T) {
 	t.Run("from its backup", func(t *testing.T) {
 		goOffline(t)
 		shell(t, backup.Host, stopControlPlane+"rm -rf /var/lib/etcd/member*")
-		typed(t, 3, plan).want(t, 3, "the cluster cannot be recovered from the available hosts and backups")
-		wantSaid(t, typed(t, 18, list), filepath.Base(backup.Path))
-		typed(t, 0, fetch)
-		wantSaid(t, typed(t, 2, plan), "way      backup")
+		planned := typed(t, 2, plan)
+		wantSaid(t, planned, "way      backup")
+		wantSaid(t, planned, filepath.Base(backup.Path))
 		typed(t, 0, recovery)
 		typed(t, 0, save)
 	})
