@@ -19,31 +19,33 @@ import (
 func TestPlanOfBareHostsIsWhatApplyDoes(t *testing.T) {
 	t.Parallel()
 	c, dirs := clusters.Prod(), scenario.BaseDirs(t)
-	w := scenario.NewWorld(t, c)
-	plan := scenario.ComparePlan(t.Context(), t, "bare", w, c, dirs[0])
-	if n := plan.Count(phase.NotKnown); n > 0 {
-		t.Errorf("the plan for bare hosts has unknown steps: %q", scenario.InState(plan, phase.NotKnown))
-	}
-	var last string
-	for _, s := range plan.Steps {
-		for _, ch := range s.Changes {
-			if ch.Kind == phase.ChangeMembership {
-				last += fmt.Sprintf("%s %s: ", s.ID(), ch.Figures[0].Name)
-				for _, f := range ch.Figures {
-					last += fmt.Sprintf("%d>%d ", f.Before, f.After)
+	fakeclock.Run(t, func(t *testing.T) {
+		w := scenario.NewWorld(t, c)
+		plan := scenario.ComparePlan(t.Context(), t, "bare", w, c, dirs[0])
+		if n := plan.Count(phase.NotKnown); n > 0 {
+			t.Errorf("the plan for bare hosts has unknown steps: %q", scenario.InState(plan, phase.NotKnown))
+		}
+		var last string
+		for _, s := range plan.Steps {
+			for _, ch := range s.Changes {
+				if ch.Kind == phase.ChangeMembership {
+					last += fmt.Sprintf("%s %s: ", s.ID(), ch.Figures[0].Name)
+					for _, f := range ch.Figures {
+						last += fmt.Sprintf("%d>%d ", f.Before, f.After)
+					}
+					last += "\n"
 				}
-				last += "\n"
 			}
 		}
-	}
-	want := "cp-1: init voters: 0>1 0>1 0>1 0>0 \ncp-2: join voters: 1>2 1>2 1>2 0>0 \ncp-3: join voters: 2>3 2>2 2>3 0>1 \n"
-	if diff := cmp.Diff(want, last); diff != "" {
-		t.Errorf("projections (-want +got):\n%s", diff)
-	}
-	again, err := scenario.PlanOf(t.Context(), t, w, c, dirs[0])
-	if err != nil || !again.NoChanges() {
-		t.Errorf("after an apply: %v, to do: %q", err, scenario.InState(again, phase.ToChange, phase.NotKnown))
-	}
+		want := "cp-1: init voters: 0>1 0>1 0>1 0>0 \ncp-2: join voters: 1>2 1>2 1>2 0>0 \ncp-3: join voters: 2>3 2>2 2>3 0>1 \n"
+		if diff := cmp.Diff(want, last); diff != "" {
+			t.Errorf("projections (-want +got):\n%s", diff)
+		}
+		again, err := scenario.PlanOf(t.Context(), t, w, c, dirs[0])
+		if err != nil || !again.NoChanges() {
+			t.Errorf("after an apply: %v, to do: %q", err, scenario.InState(again, phase.ToChange, phase.NotKnown))
+		}
+	})
 }
 
 // TestPlanAfterAnInterruptedApply plans and applies from every state that a killed
@@ -69,27 +71,29 @@ func TestPlanAfterAnInterruptedApply(t *testing.T) {
 func TestPlanNeverShowsASecret(t *testing.T) {
 	t.Parallel()
 	c, dirs := clusters.Prod(), scenario.BaseDirs(t)
-	w := scenario.NewWorld(t, c)
-	one, err := scenario.PlanOf(t.Context(), t, w, scenario.WithoutCA(c), dirs[0])
-	if err != nil {
-		t.Fatal(err)
-	}
-	two, err := scenario.PlanOf(t.Context(), t, w, scenario.WithoutCA(c), dirs[0])
-	if err != nil {
-		t.Fatal(err)
-	}
-	if err := one.CheckUnchanged(two); err != nil {
-		t.Errorf("two plans of the same state differ: %v", err)
-	}
-	for _, s := range one.Steps {
-		for _, ch := range s.Changes {
-			for _, bad := range []string{"PRIVATE KEY", "BEGIN CERTIFICATE", "secret:", "token:"} {
-				if strings.Contains(ch.Diff+ch.Text, bad) {
-					t.Errorf("%s shows %q of %s", s.ID(), bad, ch.Name)
+	fakeclock.Run(t, func(t *testing.T) {
+		w := scenario.NewWorld(t, c)
+		one, err := scenario.PlanOf(t.Context(), t, w, scenario.WithoutCA(c), dirs[0])
+		if err != nil {
+			t.Fatal(err)
+		}
+		two, err := scenario.PlanOf(t.Context(), t, w, scenario.WithoutCA(c), dirs[0])
+		if err != nil {
+			t.Fatal(err)
+		}
+		if err := one.CheckUnchanged(two); err != nil {
+			t.Errorf("two plans of the same state differ: %v", err)
+		}
+		for _, s := range one.Steps {
+			for _, ch := range s.Changes {
+				for _, bad := range []string{"PRIVATE KEY", "BEGIN CERTIFICATE", "secret:", "token:"} {
+					if strings.Contains(ch.Diff+ch.Text, bad) {
+						t.Errorf("%s shows %q of %s", s.ID(), bad, ch.Name)
+					}
 				}
 			}
 		}
-	}
+	})
 }
 
 func TestAPlanWaitsForTheStepsOfAKilledRun(t *testing.T) {

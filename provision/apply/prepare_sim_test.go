@@ -20,30 +20,32 @@ import (
 
 func TestPrepareBareHostsAndAgain(t *testing.T) {
 	ctx, c, dirs := context.Background(), clusters.Prod(), scenario.BaseDirs(t)
-	w := scenario.NewWorld(t, c)
-	tally, err := scenario.Prepare(ctx, w, c, dirs[0], nil)
-	if err != nil {
-		t.Fatal(err)
-	}
-	if tally.Changed == 0 {
-		t.Error("nothing was changed on bare hosts")
-	}
-	before := w.Snapshot(nil)
-	if strings.Contains(before, "old configuration") || strings.Contains(before, "read: false") {
-		t.Errorf("something does not run what is on disk:\n%s", before)
-	}
-	tally, err = scenario.Prepare(ctx, w, c, dirs[1], nil)
-	if err != nil || tally.Changed != 0 {
-		t.Errorf("the second run changed %d phases, error %v", tally.Changed, err)
-	}
-	if diff := cmp.Diff(before, w.Snapshot(nil)); diff != "" {
-		t.Errorf("the second run changed hosts (-before +after):\n%s", diff)
-	}
-	for _, call := range w.Trace() {
-		if call.Writes && !strings.Contains(call.Name, "fsync") && scenario.NotTheLock(call) {
-			t.Errorf("the second run wrote: %+v", call)
+	fakeclock.Run(t, func(t *testing.T) {
+		w := scenario.NewWorld(t, c)
+		tally, err := scenario.Prepare(ctx, w, c, dirs[0], nil)
+		if err != nil {
+			t.Fatal(err)
 		}
-	}
+		if tally.Changed == 0 {
+			t.Error("nothing was changed on bare hosts")
+		}
+		before := w.Snapshot(nil)
+		if strings.Contains(before, "old configuration") || strings.Contains(before, "read: false") {
+			t.Errorf("something does not run what is on disk:\n%s", before)
+		}
+		tally, err = scenario.Prepare(ctx, w, c, dirs[1], nil)
+		if err != nil || tally.Changed != 0 {
+			t.Errorf("the second run changed %d phases, error %v", tally.Changed, err)
+		}
+		if diff := cmp.Diff(before, w.Snapshot(nil)); diff != "" {
+			t.Errorf("the second run changed hosts (-before +after):\n%s", diff)
+		}
+		for _, call := range w.Trace() {
+			if call.Writes && !strings.Contains(call.Name, "fsync") && scenario.NotTheLock(call) {
+				t.Errorf("the second run wrote: %+v", call)
+			}
+		}
+	})
 }
 
 func TestPrepareRefuses(t *testing.T) {
@@ -70,26 +72,28 @@ func TestPrepareRefuses(t *testing.T) {
 	for _, row := range rows {
 		t.Run(row.name, func(t *testing.T) {
 			c, dirs := clusters.Prod(), scenario.BaseDirs(t)
-			w := scenario.NewWorld(t, c)
-			row.change(w)
-			before := w.Snapshot(nil)
-			_, err := scenario.Prepare(context.Background(), w, c, dirs[0], nil)
-			if err == nil {
-				t.Fatal("nothing was refused")
-			}
-			var refusal *preflight.Failure
-			text := err.Error()
-			if errors.As(err, &refusal) {
-				if diff := cmp.Diff(before, w.Snapshot(nil)); diff != "" {
-					t.Errorf("preflight refused, and yet hosts were changed:\n%s", diff)
+			fakeclock.Run(t, func(t *testing.T) {
+				w := scenario.NewWorld(t, c)
+				row.change(w)
+				before := w.Snapshot(nil)
+				_, err := scenario.Prepare(context.Background(), w, c, dirs[0], nil)
+				if err == nil {
+					t.Fatal("nothing was refused")
 				}
-			}
-			if !strings.Contains(text, row.want) {
-				t.Errorf("the error is\n%s\nwanted %q in it", text, row.want)
-			}
-			if lost := w.Lost(); len(lost) > 0 {
-				t.Errorf("lost: %q", lost)
-			}
+				var refusal *preflight.Failure
+				text := err.Error()
+				if errors.As(err, &refusal) {
+					if diff := cmp.Diff(before, w.Snapshot(nil)); diff != "" {
+						t.Errorf("preflight refused, and yet hosts were changed:\n%s", diff)
+					}
+				}
+				if !strings.Contains(text, row.want) {
+					t.Errorf("the error is\n%s\nwanted %q in it", text, row.want)
+				}
+				if lost := w.Lost(); len(lost) > 0 {
+					t.Errorf("lost: %q", lost)
+				}
+			})
 		})
 	}
 }

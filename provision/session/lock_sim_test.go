@@ -14,6 +14,7 @@ import (
 	"github.com/ha-install/ha-install/provision/session"
 	"github.com/ha-install/ha-install/test/casets"
 	"github.com/ha-install/ha-install/test/clusters"
+	"github.com/ha-install/ha-install/test/fakeclock"
 	"github.com/ha-install/ha-install/test/scenario"
 	"github.com/ha-install/ha-install/test/sim"
 )
@@ -31,37 +32,39 @@ func applyAs(ctx context.Context, w *sim.World, c *inventory.Cluster, dir, name 
 func TestOneOfTwoSimultaneousAppliesWins(t *testing.T) {
 	t.Parallel()
 	c, dirs := clusters.Prod(), scenario.BaseDirs(t)
-	w := scenario.NewWorld(t, c)
-	ctx := w.Begin(context.Background(), nil)
-	var errs [2]error
-	var both sync.WaitGroup
-	for i, name := range []string{"anna@one", "bert@two"} {
-		both.Go(func() { errs[i] = applyAs(ctx, w, c, dirs[i], name, nil) })
-	}
-	both.Wait()
-	winner := 0
-	if errs[0] != nil {
-		winner = 1
-	}
-	var locked *session.LockedError
-	if errs[winner] != nil || !errors.As(errs[1-winner], &locked) {
-		t.Fatalf("errors %v and %v", errs[0], errs[1])
-	}
-	if want := []string{"anna@one", "bert@two"}[winner]; !strings.Contains(locked.Error(), want) || locked.Holder.Operator != want || locked.Host != "cp-1" {
-		t.Errorf("the refusal is %q", locked)
-	}
-	sets, err := casets.Pair()
-	if err != nil {
-		t.Fatal(err)
-	}
-	for _, ih := range c.ControlPlanes() {
-		if scenario.FingerprintOn(w.Host(ih.Name)) != sets[winner].Fingerprint() {
-			t.Errorf("%s does not have the winner's CA set", ih.Name)
+	fakeclock.Run(t, func(t *testing.T) {
+		w := scenario.NewWorld(t, c)
+		ctx := w.Begin(context.Background(), nil)
+		var errs [2]error
+		var both sync.WaitGroup
+		for i, name := range []string{"anna@one", "bert@two"} {
+			both.Go(func() { errs[i] = applyAs(ctx, w, c, dirs[i], name, nil) })
 		}
-	}
-	if bad := append(w.Violations(), w.Lost()...); len(bad) > 0 {
-		t.Errorf("%q", bad)
-	}
+		both.Wait()
+		winner := 0
+		if errs[0] != nil {
+			winner = 1
+		}
+		var locked *session.LockedError
+		if errs[winner] != nil || !errors.As(errs[1-winner], &locked) {
+			t.Fatalf("errors %v and %v", errs[0], errs[1])
+		}
+		if want := []string{"anna@one", "bert@two"}[winner]; !strings.Contains(locked.Error(), want) || locked.Holder.Operator != want || locked.Host != "cp-1" {
+			t.Errorf("the refusal is %q", locked)
+		}
+		sets, err := casets.Pair()
+		if err != nil {
+			t.Fatal(err)
+		}
+		for _, ih := range c.ControlPlanes() {
+			if scenario.FingerprintOn(w.Host(ih.Name)) != sets[winner].Fingerprint() {
+				t.Errorf("%s does not have the winner's CA set", ih.Name)
+			}
+		}
+		if bad := append(w.Violations(), w.Lost()...); len(bad) > 0 {
+			t.Errorf("%q", bad)
+		}
+	})
 }
 
 // A run that wakes up after a takeover must change no host, etcd member or API object.
@@ -71,6 +74,7 @@ func TestFrozenOperatorIsFencedAfterTakeover(t *testing.T) {
 		t.Run("frozen in "+at, func(t *testing.T) {
 			t.Parallel()
 			c, dirs := clusters.Prod(), scenario.BaseDirs(t)
+			fakeclock.Without(t) // it waits inside an event
 			w := scenario.NewWorld(t, c)
 			ctx := w.Begin(context.Background(), nil)
 			asleep, wake := make(chan struct{}), make(chan struct{})

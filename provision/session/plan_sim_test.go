@@ -6,6 +6,7 @@ import (
 
 	"github.com/ha-install/ha-install/provision/session"
 	"github.com/ha-install/ha-install/test/clusters"
+	"github.com/ha-install/ha-install/test/fakeclock"
 	"github.com/ha-install/ha-install/test/resaved"
 	"github.com/ha-install/ha-install/test/scenario"
 )
@@ -13,17 +14,19 @@ import (
 func TestResavedPlan(t *testing.T) {
 	t.Parallel()
 	c := clusters.Prod()
-	plan, err := scenario.PlanOf(t.Context(), t, scenario.NewWorld(t, c), c, scenario.BaseDirs(t)[0])
-	if err != nil {
-		t.Fatal(err)
-	}
-	data, err := json.MarshalIndent(plan, "", "  ")
-	if err != nil {
-		t.Fatal(err)
-	}
-	for form, text := range resaved.Saved(string(data) + "\n") {
-		if got, err := session.ReadPlan([]byte(text)); err != nil || got.Digest != plan.Digest {
-			t.Errorf("%s: %v", form, err)
+	fakeclock.Run(t, func(t *testing.T) {
+		plan, err := scenario.PlanOf(t.Context(), t, scenario.NewWorld(t, c), c, scenario.BaseDirs(t)[0])
+		if err != nil {
+			t.Fatal(err)
 		}
-	}
+		data, err := json.MarshalIndent(plan, "", "  ")
+		if err != nil {
+			t.Fatal(err)
+		}
+		for form, text := range resaved.Saved(string(data) + "\n") {
+			if got, err := session.ReadPlan([]byte(text)); err != nil || got.Digest != plan.Digest {
+				t.Errorf("%s: %v", form, err)
+			}
+		}
+	})
 }

@@ -25,24 +25,26 @@ import (
 func TestFault29AStaleBackendIsNamed(t *testing.T) {
 	t.Parallel()
 	c, dirs := clusters.Prod(), scenario.BaseDirs(t)
-	w := scenario.NewWorld(t, scenario.FiveMasters(c))
-	scenario.MustApply(t, w, c, dirs[0])
-	lb := w.Host("lb-2")
-	stale := lb.Files[templates.HAProxyConfigPath]
-	stale.Content = []byte(strings.Replace(string(stale.Content), "server cp-1 ", "server cp-4 198.51.100.40:6443\n    server cp-1 ", 1))
-	lb.Files[templates.HAProxyConfigPath] = stale
-	problems := func() string {
-		sess := session.ConnectAsync(w.Begin(t.Context(), nil), c, "", w.Dial)
-		defer sess.Close()
-		return strings.Join(status.Collect(t.Context(), sess).Problems, "\n")
-	}
-	if said := problems(); !strings.HasPrefix(said, "lb-2: backend cp-4 is not a master in the inventory, and is DOWN for ") || strings.Contains(said, "\n") {
-		t.Errorf("problems:\n%s", said)
-	}
-	scenario.MustApply(t, w, scenario.WithoutCA(c), dirs[1])
-	if said := problems(); said != "" {
-		t.Errorf("after apply:\n%s", said)
-	}
+	fakeclock.Run(t, func(t *testing.T) {
+		w := scenario.NewWorld(t, scenario.FiveMasters(c))
+		scenario.MustApply(t, w, c, dirs[0])
+		lb := w.Host("lb-2")
+		stale := lb.Files[templates.HAProxyConfigPath]
+		stale.Content = []byte(strings.Replace(string(stale.Content), "server cp-1 ", "server cp-4 198.51.100.40:6443\n    server cp-1 ", 1))
+		lb.Files[templates.HAProxyConfigPath] = stale
+		problems := func() string {
+			sess := session.ConnectAsync(w.Begin(t.Context(), nil), c, "", w.Dial)
+			defer sess.Close()
+			return strings.Join(status.Collect(t.Context(), sess).Problems, "\n")
+		}
+		if said := problems(); !strings.HasPrefix(said, "lb-2: backend cp-4 is not a master in the inventory, and is DOWN for ") || strings.Contains(said, "\n") {
+			t.Errorf("problems:\n%s", said)
+		}
+		scenario.MustApply(t, w, scenario.WithoutCA(c), dirs[1])
+		if said := problems(); said != "" {
+			t.Errorf("after apply:\n%s", said)
+		}
+	})
 }
 
 // A login that takes a second must not be reported as SSH being down.

@@ -7,6 +7,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/ha-install/ha-install/test/fakeclock"
 	"github.com/ha-install/ha-install/test/golden"
 	"github.com/ha-install/ha-install/test/scenario"
 )
@@ -15,11 +16,13 @@ import (
 // a script's text. Before you run this with -update, make the imitation do what the script does now.
 func TestImitationsWereReviewedForTheseScripts(t *testing.T) {
 	var lines []string
-	for _, text := range scenario.NewWorld(t, scenario.LabeledCluster(t)).Scripts() {
-		words := strings.Join(strings.Fields(text), " ")
-		// Many scripts begin with the same functions, so their ends tell them apart.
-		lines = append(lines, fmt.Sprintf("%-70s %.8x\n", words[max(0, len(words)-70):], sha256.Sum256([]byte(text))))
-	}
-	slices.Sort(lines)
-	golden.Check(t, "scripts.golden", []byte(strings.Join(lines, "")))
+	fakeclock.Run(t, func(t *testing.T) {
+		for _, text := range scenario.NewWorld(t, scenario.LabeledCluster(t)).Scripts() {
+			words := strings.Join(strings.Fields(text), " ")
+			// Many scripts begin with the same functions, so their ends tell them apart.
+			lines = append(lines, fmt.Sprintf("%-70s %.8x\n", words[max(0, len(words)-70):], sha256.Sum256([]byte(text))))
+		}
+		slices.Sort(lines)
+		golden.Check(t, "scripts.golden", []byte(strings.Join(lines, "")))
+	})
 }

@@ -26,6 +26,7 @@ import (
 
 	"github.com/ha-install/ha-install/inventory"
 	"github.com/ha-install/ha-install/provision/host"
+	"github.com/ha-install/ha-install/test/fakeclock"
 	"github.com/ha-install/ha-install/test/kubeapi"
 )
 
@@ -123,6 +124,7 @@ type StepScript func(h *Host, args []string) []func() error
 
 // New makes one bare Debian host for each host of the inventory.
 func New(t testing.TB, c *inventory.Cluster) *World {
+	fakeclock.Require(t)
 	w := &World{
 		t: t, hosts: map[string]*Host{}, counts: map[[2]string]int{}, vip: c.Spec.Endpoint.Host, units: unitKinds(),
 		script: map[string]Script{}, talks: map[string]Talk{}, steps: map[string]StepScript{}, API: kubeapi.New(), ends: map[*byte]time.Time{}, pods: map[*byte]corev1.Pod{}, tls: map[[3]*byte]*tls.Config{}, trusted: map[[2]*byte]bool{}, names: map[named]bool{}, sets: map[[len(caFiles)]*byte]string{},
