@@ -126,9 +126,7 @@ func theManualsNight(t *testing.T) {
 	t.Run("from its backup", func(t *testing.T) {
 		goOffline(t)
 		shell(t, backup.Host, stopControlPlane+"rm -rf /var/lib/etcd/member*")
-		planned := typed(t, 2, plan)
-		wantSaid(t, planned, "way      backup")
-		wantSaid(t, planned, filepath.Base(backup.Path))
+		wantSaid(t, typed(t, 2, plan), "way      backup", "backup   masters:///var/lib/ha-install/backups/")
 		typed(t, 0, recovery)
 		typed(t, 0, save)
 	})
