@@ -23,9 +23,9 @@ import (
 )
 
 // restartingVerbs are those with --accept-outage. All but the upgrade keep the cluster's version.
-func restartingVerbs(w *sim.World) map[string]session.Workflow {
+func restartingVerbs(backups snapshot.Options) map[string]session.Workflow {
 	return map[string]session.Workflow{
-		"upgrade":     upgrade.Workflow(upgrade.Options{Backup: scenario.BackupsIn(w)}),
+		"upgrade":     upgrade.Workflow(upgrade.Options{Backup: backups}),
 		"reboot":      reboot.Workflow(reboot.Options{Timeout: reboot.DefaultTimeout}),
 		"certs renew": renew.Workflow(renew.Options{All: true}),
 		"rotate-ca":   rotate.Workflow(rotate.Options{}),
@@ -57,13 +57,13 @@ func TestAnOnlyMasterRestartsOnlyWithConsentAndABackup(t *testing.T) {
 	t.Parallel()
 	dir := scenario.BaseDirs(t)[0]
 	for _, c := range []*inventory.Cluster{oneMachine(), scenario.WithoutHosts(clusters.Prod(), []string{"cp-2", "cp-3"})} {
-		for name := range restartingVerbs(scenario.NewWorld(t, c)) {
+		for name := range restartingVerbs(snapshot.Options{}) {
 			t.Run(fmt.Sprint(name, " of ", len(c.Nodes())), func(t *testing.T) {
 				start := startFor(t, name, c)
 				fakeclock.Run(t, func(t *testing.T) {
 					w := start.SlowWorld(t, c)
 					w.MayRotateCA = true
-					verb, before := restartingVerbs(w)[name], w.Snapshot(nil)
+					verb, before := restartingVerbs(scenario.BackupsIn(w))[name], w.Snapshot(nil)
 					if err := runIn(t.Context(), w, c, dir, verb, nil); !strings.Contains(fmt.Sprint(err), "with --accept-outage") || w.Snapshot(nil) != before {
 						t.Fatalf("want a refusal without a change, got %v", err)
 					}
@@ -94,12 +94,12 @@ func TestAnOnlyMasterRestartsOnlyWithConsentAndABackup(t *testing.T) {
 func TestConsentToAnOutageCostsNoLargerClusterItsQuorum(t *testing.T) {
 	t.Parallel()
 	c, dir := scenario.WithoutHosts(clusters.Prod(), []string{"cp-3"}), scenario.BaseDirs(t)[0]
-	for name := range restartingVerbs(scenario.NewWorld(t, c)) {
+	for name := range restartingVerbs(snapshot.Options{}) {
 		start := startFor(t, name, c)
 		for _, file := range []*inventory.Cluster{c, inventory.WithoutHost(c, "cp-2")} {
 			fakeclock.Run(t, func(t *testing.T) {
 				w := start.World(t, c)
-				verb := restartingVerbs(w)[name]
+				verb := restartingVerbs(scenario.BackupsIn(w))[name]
 				verb.Outage = &session.Outage{}
 				if err := runIn(t.Context(), w, file, dir, verb, nil); err == nil || len(w.Violations()) > 0 {
 					t.Errorf("%s with %d of two masters listed: %v, %q", name, len(file.ControlPlanes()), err, w.Violations())
@@ -118,7 +118,7 @@ func TestAnOnlyMasterStoppedAnywhere(t *testing.T) {
 			// The steps cluster-config and cluster-addon follow the outage, and are the same with any number of masters.
 			About: func(c sim.Call) bool { return scenario.NotTheLock(c) && !strings.Contains(c.Name, " of cluster-") },
 			Run: func(ctx context.Context, w *sim.World, _ bool, cut *sim.Cut) error {
-				verb := restartingVerbs(w)[name]
+				verb := restartingVerbs(scenario.BackupsIn(w))[name]
 				w.MayLoseQuorum, verb.Outage = true, &session.Outage{}
 				return runIn(ctx, w, c, dir, verb, cut)
 			},
