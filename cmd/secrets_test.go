@@ -40,7 +40,7 @@ import (
 )
 
 // A marked secret names its place. That of an inventory's field is Zq7-TYPE.FIELD-, with the names of the schema.
-var markedSecret = regexp.MustCompile(`Zq7-[\w.]+-|AGE-SECRET-KEY-\w+`)
+var markedSecret = regexp.MustCompile(`Zq7-[\w.]+-|AGE-SECRET-KEY-[\w-]+`)
 
 const markedDir = "testdata/secrets"
 
