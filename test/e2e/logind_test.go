@@ -3,9 +3,12 @@
 package e2e
 
 import (
+	"context"
+	"errors"
 	"fmt"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/ha-install/ha-install/provision/reboot"
 	"github.com/ha-install/ha-install/templates/fields"
@@ -41,9 +44,20 @@ func workerWithLogind(t *testing.T) {
 	kubectl(t, "wait", "--for=condition=Ready", "--timeout=55s", "pod/lone")
 	podsThere := func() string {
 		return kubectl(t, "get", "pods", "-A", "--field-selector", "spec.nodeName="+plainMachine, "-o",
-			`jsonpath={range .items[*]}{.metadata.name} {.metadata.uid} {.status.phase}{"\n"}{end}`)
+			`jsonpath={range .items[*]}{.metadata.namespace}/{.metadata.name} {.metadata.uid} {.status.phase}{"\n"}{end}`)
 	}
-	before := podsThere()
+	// apply does not wait for the deletion of its own test pods.
+	var before string
+	err := lab.Await(t.Context(), "the test pods of apply to be gone", 2*time.Minute, func(context.Context) error {
+		before = podsThere()
+		if strings.Contains(before, "ha-install-verify") {
+			return errors.New(before)
+		}
+		return nil
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
 	shell(t, plainMachine, installLikeApt)
 
 	said := shown(t, 0, "shutdown", "--confirm", clusterName, "--backup-directory", t.TempDir(), path)
