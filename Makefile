@@ -22,7 +22,7 @@ export GOFLAGS := $(strip $(shell PATH=$(PATH) go env GOFLAGS 2>/dev/null) -trim
 # The browser driver and the terminal emulator are a separate module.
 VIEWERS := test/viewers/tools
 # The packages that have tests on the simulator.
-SIMULATED := $(patsubst %/,./%,$(sort $(dir $(wildcard provision/*_sim_test.go provision/*/*_sim_test.go provision/*/migrate/*_sim_test.go)))) ./test/walk
+SIMULATED := $(patsubst %/,./%,$(sort $(dir $(wildcard provision/*_sim_test.go provision/*/*_sim_test.go provision/*/*/*_sim_test.go provision/*/*/*/*_sim_test.go)))) ./test/walk
 # Go's compiler and analyzers need up to a third less CPU time if they collect garbage less often.
 LESS_GC := GOGC=400 GOMEMLIMIT=4GiB
 LAB := go run ./test/lab/cmd/lab

@@ -15,9 +15,8 @@ import (
 	"github.com/ha-install/ha-install/provision/distribution"
 	"github.com/ha-install/ha-install/provision/host"
 	"github.com/ha-install/ha-install/provision/hostpkg"
-	"github.com/ha-install/ha-install/provision/netpolicy"
+	"github.com/ha-install/ha-install/provision/inputs/internal/kuberouter"
 	"github.com/ha-install/ha-install/provision/session"
-	"github.com/ha-install/ha-install/provision/state"
 	"github.com/ha-install/ha-install/provision/upstream"
 )
 
@@ -54,7 +53,7 @@ func fetch(ctx context.Context, s *session.Session, etcdStep bool) (*bundle.Bund
 		Packages: s.Cluster.PackagesOf(s.Cluster.Spec.Hosts...),
 	}.ForNetwork(cni)
 	b, err := fetcher.Fetch(ctx, request)
-	if errors.Is(err, upstream.ErrKubeRouter) && cni.NetworkPolicy == "" && runsWithoutFirewall(ctx, s) {
+	if errors.Is(err, upstream.ErrKubeRouter) && cni.NetworkPolicy == "" && kuberouter.Unused(ctx, s) {
 		request.NetworkPolicy = false
 		b, err = fetcher.Fetch(ctx, request)
 	}
@@ -68,19 +67,6 @@ func fetch(ctx context.Context, s *session.Session, etcdStep bool) (*bundle.Bund
 // which Software omits.
 func SoftwareWithEtcdStep(ctx context.Context, s *session.Session) (*bundle.Bundle, error) {
 	return fetch(ctx, s, true)
-}
-
-// runsWithoutFirewall reports whether the cluster is established and has no kube-router.
-// It gets none unless the inventory asks for it. In doubt, the answer is no.
-func runsWithoutFirewall(ctx context.Context, s *session.Session) bool {
-	if !slices.ContainsFunc(s.Cluster.ControlPlanes(), func(ih inventory.Host) bool {
-		marker, err := state.ReadMarker(ctx, s.On(ih.Name))
-		return err == nil && marker.Established
-	}) {
-		return false
-	}
-	installed, err := session.FromAPI(s, netpolicy.Installed)(ctx)
-	return err == nil && !installed
 }
 
 // LocalBundle writes upstream's software for this machine to the cache, and returns the file.

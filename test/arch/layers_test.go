@@ -39,6 +39,7 @@ var layers = []string{
 	"node cordon provision/internal/spare",
 	"gate provision/internal/repoint provision/internal/daemons provision/internal/safeguard",
 	"endpoint inputs provision/internal/fetch",
+	"provision/inputs/internal/kuberouter",
 	"session",
 	"provision/internal/gatekeeper provision/internal/handedit",
 	"state provision/internal/applied",

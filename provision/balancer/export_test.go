@@ -1,3 +1,0 @@
-package balancer
-
-var BackendViews = backendViews

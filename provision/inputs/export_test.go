@@ -1,3 +1,0 @@
-package inputs
-
-var RunsWithoutFirewall = runsWithoutFirewall

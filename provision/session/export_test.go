@@ -1,3 +1,0 @@
-package session
-
-const VerdictTTL = verdictTTL
