@@ -298,7 +298,7 @@ func TestFault25DivergedData(t *testing.T) {
 	}
 	c.tamper(t, c.Member("cp-2"), "truth", "lies!")
 	eventually(t, m, 10*time.Second, "tampered member is back", func(v quorum.Verdict) bool { return v.State == quorum.Pass })
-	ctx, cancel := context.WithTimeout(bg, 10*time.Second)
+	ctx, cancel := stopwatch.WithTimeout(10 * time.Second)
 	defer cancel()
 	v, err := m.HashKVAll(ctx)
 	if err == nil || v.State != quorum.Split || row(t, v, "cp-2").State != quorum.MemberDiverged || row(t, v, "cp-1").State != quorum.MemberHealthy {

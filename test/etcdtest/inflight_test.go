@@ -80,7 +80,7 @@ func nothing(*testing.T, *Cluster, *etcd.Members, *Member) quorum.MemberID { ret
 
 func addFirst(t *testing.T, _ *Cluster, m *etcd.Members, h *Member) quorum.MemberID {
 	t.Helper()
-	ctx, cancel := context.WithTimeout(bg, 20*time.Second)
+	ctx, cancel := stopwatch.WithTimeout(20 * time.Second)
 	defer cancel()
 	l, err := m.AddLearner(ctx, h.PeerURL, h.Name)
 	if err != nil {
