@@ -21,8 +21,9 @@ export GOFLAGS := $(strip $(shell PATH=$(PATH) go env GOFLAGS 2>/dev/null) -trim
 
 # The browser driver and the terminal emulator are a separate module.
 VIEWERS := test/viewers/tools
-# The packages that have tests on the simulator.
-SIMULATED := $(patsubst %/,./%,$(sort $(dir $(wildcard provision/*_sim_test.go provision/*/*_sim_test.go provision/*/*/*_sim_test.go provision/*/*/*/*_sim_test.go)))) ./test/walk
+# The packages that have tests on the simulator. Those of test/walk run whole sequences of verbs.
+SIMULATED := $(patsubst %/,./%,$(sort $(dir $(wildcard provision/*_sim_test.go provision/*/*_sim_test.go provision/*/*/*_sim_test.go provision/*/*/*/*_sim_test.go))))
+SEQUENCES := ./test/walk
 # Go's compiler and analyzers need up to a third less CPU time if they collect garbage less often.
 LESS_GC := GOGC=400 GOMEMLIMIT=4GiB
 LAB := go run ./test/lab/cmd/lab
@@ -97,32 +98,36 @@ test: go ## Unit, golden, architecture and in-process tests, with a few kills of
 # Vet is off because make lint runs it, and the two runs would share no results.
 test-packages:
 	GOGC=400 go test -vet=off -ldflags=-s -timeout 60m -p $$((2 * $$(nproc))) ./test/etcdtest ./provision/sshhost ./provision/kube ./provision/quorum \
-		$$(go list ./... | sed 's|^$(MODULE)|.|' | grep -vxF $(addprefix -e ,$(SIMULATED)))
+		$$(go list ./... | sed 's|^$(MODULE)|.|' | grep -vxF $(addprefix -e ,$(SIMULATED) $(SEQUENCES)))
 
 # The simulator interrupts workflows at cut points and calls, on a fake clock. Print
 # a summary, or on failure all but the passes. GOGC=400 saves a tenth of the CPU time and
 # needs less than 1.3 GB of memory. The simulated hosts' many handshakes do without post-quantum keys.
 WORKFLOWS = log=$$(mktemp) && trap 'rm -f "$$log"' EXIT && \
-	if GOGC=400 GODEBUG=tlsmlkem=0 $(1) go test -vet=off -ldflags=-s -timeout 60m -parallel $$((4 * $$(nproc))) $(SIMULATED) $(2) -v >"$$log" 2>&1; then grep -E 'killed at|different calls|^ok' "$$log"; else grep -vE '^=== |^ *--- PASS|killed at [0-9]+ of|reading response body' "$$log"; exit 1; fi
+	if GOGC=400 GODEBUG=tlsmlkem=0 $(1) go test -vet=off -ldflags=-s -timeout 60m -parallel $$((4 * $$(nproc))) $(2) -v >"$$log" 2>&1; then grep -E 'killed at|different calls|^ok' "$$log"; else grep -vE '^=== |^ *--- PASS|killed at [0-9]+ of|reading response body' "$$log"; exit 1; fi
 
 # What make test skips and test-rest runs: the longest tests, and the subtest "rest" of scenario.Workflow.Everywhere.
 # One pattern selects both, so a test that it does not match is still in make test.
-REST := ResumedJoin|MachineVerbsKilled|EachDeclaredItem|StatusNamesAWayOut|Among(OtherVerbs|Faults)|StoppedAnywhere/^rest$$|StoppedAnywhere/./^rest$$
+LONGEST := ResumedJoin|UpgradeOfAnAdopted|UpgradeWhoseScript|DrillKilled|BackupThroughEveryFault|EveryVerbWorksFromFarAway
+LONGEST := $(LONGEST)|EveryModeFollows|CheckedBeforeJoins|TwoHundredHosts|EveryFieldOfItsInventory
+LONGEST := $(LONGEST)|NoAddonStands|Addons.*OnlyWithConsent|LivingAutoscaler
+REST := $(LONGEST)|StoppedAnywhere/^rest$$|StoppedAnywhere/./^rest$$
 
 # A sample of the cut points, at a lower priority so that tests with real servers go first.
 # Each commit that changes the workflows gets another sample.
 HA_INSTALL_SAMPLE ?= $(shell git rev-parse --short=8 HEAD:provision 2>/dev/null)
 test-workflows:
 	@echo "the kill points are those of HA_INSTALL_SAMPLE=$(HA_INSTALL_SAMPLE)"
-	@$(call WORKFLOWS,HA_INSTALL_SAMPLE=$(HA_INSTALL_SAMPLE) nice -n 5,-skip '$(REST)')
+	@$(call WORKFLOWS,HA_INSTALL_SAMPLE=$(HA_INSTALL_SAMPLE) nice -n 5,$(SIMULATED) -skip '$(REST)')
 
-test-rest: go ## What make test leaves to CI: more kills, the other faults, and the longest sequences
+test-rest: go ## What make test leaves to CI: more kills, the other faults, the longest tests, and sequences of verbs
 	@./test/deps.sh tests
 	@echo "the kill points are those of HA_INSTALL_SAMPLE=$(HA_INSTALL_SAMPLE)"
-	@$(call WORKFLOWS,HA_INSTALL_SAMPLE=$(HA_INSTALL_SAMPLE),-run '$(REST)')
+	@$(call WORKFLOWS,HA_INSTALL_SAMPLE=$(HA_INSTALL_SAMPLE),$(SIMULATED) -run '$(REST)')
+	@$(call WORKFLOWS,HA_INSTALL_SAMPLE=$(HA_INSTALL_SAMPLE),$(SEQUENCES))
 
 test-everywhere: ## The simulator's tests, with every workflow killed at every point: minutes
-	@$(call WORKFLOWS,HA_INSTALL_EVERYWHERE=2)
+	@$(call WORKFLOWS,HA_INSTALL_EVERYWHERE=2,$(SIMULATED) $(SEQUENCES))
 
 WALKS ?= 300
 walks: go ## Random sequences of verbs and faults on the simulator; WALKS=300 FIRST=seed MOVES=8
