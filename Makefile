@@ -89,15 +89,18 @@ vulncheck: go ## Known vulnerabilities in the code that the program calls; needs
 	@$(HA_INSTALL_CACHE)/govulncheck/govulncheck $(if $(VULNDB),-db $(VULNDB)) ./cmd/ha-install || { code=$$?; \
 		[ $$code = 3 ] || echo "Nothing was checked. If the database cannot be reached, name a copy: make vulncheck VULNDB=file:///DIR" >&2; exit $$code; }
 
-test: go ## Unit, golden, architecture and in-process tests, with a few kills of each workflow; no lab
+test: go ## Unit, golden, architecture and in-process tests, with a few kills of most workflows; no lab
 	@./test/deps.sh tests
 	@$(MAKE) --no-print-directory -j2 --output-sync=target test-packages test-workflows
+
+# These tests of provision/copies first compile an S3 server, for longer than most packages run. test-rest has them.
+WITH_S3 := ^TestS3$$|^TestOfTwoUploadsWithOneName|^TestALateUploadLeaves
 
 # These tests mostly wait for real etcd and sshd processes, so run more packages than
 # cores, slowest first. -s cuts link time by a third, and GOGC=400 by another tenth.
 # Vet is off because make lint runs it, and the two runs would share no results.
 test-packages:
-	GOGC=400 go test -vet=off -ldflags=-s -timeout 60m -p $$((2 * $$(nproc))) ./test/etcdtest ./provision/sshhost ./provision/kube ./provision/quorum \
+	GOGC=400 go test -vet=off -ldflags=-s -timeout 60m -skip '$(WITH_S3)' -p $$((2 * $$(nproc))) ./test/etcdtest ./provision/sshhost ./provision/kube ./provision/quorum \
 		$$(go list ./... | sed 's|^$(MODULE)|.|' | grep -vxF $(addprefix -e ,$(SIMULATED) $(SEQUENCES)))
 
 # The simulator interrupts workflows at cut points and calls, on a fake clock. Print
@@ -106,11 +109,12 @@ test-packages:
 WORKFLOWS = log=$$(mktemp) && trap 'rm -f "$$log"' EXIT && \
 	if GOGC=400 GODEBUG=tlsmlkem=0 $(1) go test -vet=off -ldflags=-s -timeout 60m -parallel $$((4 * $$(nproc))) $(2) -v >"$$log" 2>&1; then grep -E 'killed at|different calls|^ok' "$$log"; else grep -vE '^=== |^ *--- PASS|killed at [0-9]+ of|reading response body' "$$log"; exit 1; fi
 
-# What make test skips and test-rest runs: the longest tests, and the subtest "rest" of scenario.Workflow.Everywhere.
-# One pattern selects both, so a test that it does not match is still in make test.
-LONGEST := ResumedJoin|UpgradeOfAnAdopted|UpgradeWhoseScript|DrillKilled|BackupThroughEveryFault|EveryVerbWorksFromFarAway
-LONGEST := $(LONGEST)|EveryModeFollows|CheckedBeforeJoins|TwoHundredHosts|EveryFieldOfItsInventory
-LONGEST := $(LONGEST)|NoAddonStands|Addons.*OnlyWithConsent|LivingAutoscaler
+# What make test skips and test-rest runs: the tests that need more than about 3.5 s of CPU time, and the subtest "rest"
+# of scenario.Workflow.Everywhere. One pattern selects both, so a test that it does not match is still in make test.
+LONGEST := ResumedJoin|TwoHundredHosts|EveryFieldOfItsInventory|NoAddonStands|Addons.*OnlyWithConsent|LivingAutoscaler|LeftPending
+LONGEST := $(LONGEST)|UpgradeOfAnAdopted|UpgradeWhoseScript|DriftIsShown|PlanOfAnUpgradeIsWhat|EveryTurnWaits|CheckedBeforeJoins
+LONGEST := $(LONGEST)|DamagedFilesAreIssued|TimerLastsAsLong|TrustsEveryCertificate|EveryModeFollows|TheOldIPv6VIP
+LONGEST := $(LONGEST)|DrillKilled|DrillRunsEvery|BackupThroughEveryFault|EveryVerbWorksFromFarAway|AnEmptyCredential
 REST := $(LONGEST)|StoppedAnywhere/^rest$$|StoppedAnywhere/./^rest$$
 
 # A sample of the cut points, at a lower priority so that tests with real servers go first.
@@ -120,11 +124,12 @@ test-workflows:
 	@echo "the kill points are those of HA_INSTALL_SAMPLE=$(HA_INSTALL_SAMPLE)"
 	@$(call WORKFLOWS,HA_INSTALL_SAMPLE=$(HA_INSTALL_SAMPLE) nice -n 5,$(SIMULATED) -skip '$(REST)')
 
-test-rest: go ## What make test leaves to CI: more kills, the other faults, the longest tests, and sequences of verbs
+test-rest: go ## What make test leaves to CI: more kills, the other faults, the longest tests, sequences of verbs, and S3
 	@./test/deps.sh tests
 	@echo "the kill points are those of HA_INSTALL_SAMPLE=$(HA_INSTALL_SAMPLE)"
 	@$(call WORKFLOWS,HA_INSTALL_SAMPLE=$(HA_INSTALL_SAMPLE),$(SIMULATED) -run '$(REST)')
 	@$(call WORKFLOWS,HA_INSTALL_SAMPLE=$(HA_INSTALL_SAMPLE),$(SEQUENCES))
+	GOGC=400 go test -vet=off -ldflags=-s -timeout 60m -run '$(WITH_S3)' ./provision/copies
 
 test-everywhere: ## The simulator's tests, with every workflow killed at every point: minutes
 	@$(call WORKFLOWS,HA_INSTALL_EVERYWHERE=2,$(SIMULATED) $(SEQUENCES))
