@@ -10,11 +10,13 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/ha-install/ha-install/cmd/cli"
 	"github.com/ha-install/ha-install/cmd/exitcode"
 	"github.com/ha-install/ha-install/cmd/format"
 	"github.com/ha-install/ha-install/inventory"
 	"github.com/ha-install/ha-install/provision/backup"
 	"github.com/ha-install/ha-install/provision/boot"
+	"github.com/ha-install/ha-install/provision/session"
 	"github.com/ha-install/ha-install/provision/snapshot"
 	"github.com/ha-install/ha-install/templates"
 )
@@ -190,4 +192,32 @@ func (p *proofRun) prove(output string, byNamespace bool) error {
 		fmt.Fprintf(out, "proved    all %d stored objects of the backup at %s can be read\n", p.result.Boot.Stored, p.result.Proof.Place)
 	}
 	return failed
+}
+
+// addLog proves that the log leads from one backup to the next, and returns the newest state that it leads to.
+func (p *proofRun) addLog(from backup.Entry, dir string) (backup.Entry, error) {
+	ctx, cluster := p.c.Context(), p.set.cluster
+	if cluster == nil || !cluster.Spec.Backup.Log || p.offline {
+		return from, nil
+	}
+	s := session.ConnectAsync(ctx, cluster, p.set.base, cli.Dial(ctx))
+	defer s.Close()
+	o := snapshot.LogOptions{Directory: dir, Expected: p.want, Tell: p.boot.Tell}
+	all, err := snapshot.OpenLog(ctx, s, o)
+	if err != nil {
+		return from, err
+	}
+	defer all.Close()
+	proven, err := all.Prove(ctx)
+	if errors.Is(err, snapshot.ErrNoPair) {
+		proven, err = "warning: "+err.Error(), nil
+	}
+	if err == nil {
+		p.boot.Tell(proven)
+		from, err = all.BackupAt(ctx, snapshot.Moment{Latest: true}, dir)
+	}
+	if err != nil {
+		return from, fmt.Errorf("%w: %s: %s", exitcode.ErrDamaged, logName, err.Error()) // a gap must not exit as a conflict
+	}
+	return from, nil
 }

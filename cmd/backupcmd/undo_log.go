@@ -3,12 +3,10 @@ package backupcmd
 import (
 	"context"
 	"errors"
-	"fmt"
 	"path/filepath"
 	"time"
 
 	"github.com/ha-install/ha-install/cmd/cli"
-	"github.com/ha-install/ha-install/cmd/exitcode"
 	"github.com/ha-install/ha-install/provision/backup"
 	"github.com/ha-install/ha-install/provision/boot"
 	"github.com/ha-install/ha-install/provision/objects/stored"
@@ -106,32 +104,4 @@ func (u *deletionSearch) loggedDay(ctx context.Context) (s source, _ error) {
 		return err
 	})
 	return s, err
-}
-
-// addLog proves that the log leads from one backup to the next, and returns the newest state that it leads to.
-func (p *proofRun) addLog(from backup.Entry, dir string) (backup.Entry, error) {
-	ctx, cluster := p.c.Context(), p.set.cluster
-	if cluster == nil || !cluster.Spec.Backup.Log || p.offline {
-		return from, nil
-	}
-	s := session.ConnectAsync(ctx, cluster, p.set.base, cli.Dial(ctx))
-	defer s.Close()
-	o := snapshot.LogOptions{Directory: dir, Expected: p.want, Tell: p.boot.Tell}
-	all, err := snapshot.OpenLog(ctx, s, o)
-	if err != nil {
-		return from, err
-	}
-	defer all.Close()
-	proven, err := all.Prove(ctx)
-	if errors.Is(err, snapshot.ErrNoPair) {
-		proven, err = "warning: "+err.Error(), nil
-	}
-	if err == nil {
-		p.boot.Tell(proven)
-		from, err = all.BackupAt(ctx, snapshot.Moment{Latest: true}, dir)
-	}
-	if err != nil {
-		return from, fmt.Errorf("%w: %s: %s", exitcode.ErrDamaged, logName, err.Error()) // a gap must not exit as a conflict
-	}
-	return from, nil
 }
