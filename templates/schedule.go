@@ -35,8 +35,10 @@ type BackupConfig struct {
 	Carried *Carried         `json:"carried,omitempty"` // set for an adopted cluster
 	Family  inventory.Family `json:"family,omitempty"`  // of etcd; "" for IPv4
 
-	KeepDays int  `json:"keepDays,omitempty"`
-	Log      bool `json:"log,omitempty"` // the master records a log of changes
+	KeepDays int `json:"keepDays,omitempty"`
+	// Daily is the number of days of which one backup each stays, beside the newest Keep.
+	Daily int  `json:"daily,omitempty"`
+	Log   bool `json:"log,omitempty"` // the master records a log of changes
 }
 
 // Tick is how often a master checks whether a backup is due.

@@ -32,7 +32,7 @@ import (
 func (t ScheduledRun) Record(ctx context.Context, interval time.Duration, tell func(string)) {
 	r := &changelog.Recorder{
 		Cluster: t.Config.Cluster, Directory: changelog.Directory(t.Config.Directory), StateFile: t.logState(), Interval: interval,
-		Connect: t.connectToWatch, Master: t.logMaster, Shortage: t.logShortage, Tell: tell,
+		Connect: t.connectToWatch, Master: t.logMaster, Shortage: t.logShortage, Seal: t.seal, Tell: tell,
 	}
 	for _, to := range t.Config.LogDestinations() {
 		r.Destinations = append(r.Destinations, changelog.Destination{Name: to.To, Open: func(ctx context.Context) (changelog.Remote, error) {

@@ -36,7 +36,7 @@ func (t ScheduledRun) Run(ctx context.Context, run *phase.Runner) (outcome strin
 // Check verifies that scheduled backups can run here: the configuration is valid and
 // etcd answers a quorum read.
 func (t ScheduledRun) Check(ctx context.Context) error {
-	if _, err := backup.SealFor(t.Config.Recipients, "", ""); err != nil {
+	if _, err := t.seal(ctx); err != nil {
 		return err
 	}
 	records, _, err := t.open(ctx)

@@ -140,8 +140,12 @@ func (c *scheduledCopier) destinations() []snapshot.CopyDestination {
 			Open: func(ctx context.Context) (*copies.Place, error) { return openFromMaster(ctx, to) },
 		}
 		all = append(all, snapshot.CopyDestination{Name: to.To, Send: func(ctx context.Context, e backup.Entry) (there bool, err error) {
+			seal, err := c.seal(ctx)
+			if err != nil {
+				return false, err
+			}
 			err = place.Use(ctx, func(p *copies.Place) (err error) {
-				if there, err = p.Send(ctx, e); err == nil {
+				if there, err = p.Send(ctx, e, seal); err == nil {
 					c.pruneLocation(ctx, p, filepath.Base(e.Path))
 				}
 				return err

@@ -65,7 +65,7 @@ func (t ScheduledRun) takeOrAdopt(ctx context.Context, run *phase.Runner, d sche
 			return backupRecordOf(made, d, view), made, nil
 		}
 	}
-	seal, err := backup.SealFor(t.Config.Recipients, "", "")
+	seal, err := t.seal(ctx)
 	if err != nil {
 		return schedule.BackupRecord{}, snapshot.Result{}, err
 	}

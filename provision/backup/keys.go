@@ -33,6 +33,9 @@ type Seal struct {
 // None reports whether there are no recipients.
 func (s Seal) None() bool { return len(s.recipients) == 0 }
 
+// Encrypt returns a writer that seals a stream for the recipients. The stream is whole only after Close.
+func (s Seal) Encrypt(w io.Writer) (io.WriteCloser, error) { return age.Encrypt(w, s.recipients...) }
+
 // SealFor builds a Seal from age recipients ("age1...") and a file with one per
 // line, or from the passphrase on a file's first line. age cannot combine a
 // passphrase with recipients. Empty file names are ignored.
@@ -189,7 +192,7 @@ func (c *counter) Write(p []byte) (int, error) {
 }
 
 func seal(w io.Writer, files []templates.File, s Seal, at time.Time) error {
-	sealed, err := age.Encrypt(w, s.recipients...)
+	sealed, err := s.Encrypt(w)
 	if err != nil {
 		return fmt.Errorf("encrypt the keys: %w", err)
 	}

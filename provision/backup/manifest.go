@@ -46,6 +46,10 @@ type Manifest struct {
 	// Scheduled marks a backup that a master took on schedule. Masters prune copies of
 	// these backups only.
 	Scheduled bool `json:"scheduled,omitempty"`
+	// TakenBy is the master that took a scheduled backup. On the others, that backup is a copy.
+	TakenBy string `json:"takenBy,omitempty"`
+	// Extra marks a scheduled backup that was taken out of turn, because its period had one already.
+	Extra bool `json:"extra,omitempty"`
 
 	From   string          `json:"from"` // the host whose member gave the snapshot
 	Member quorum.MemberID `json:"member"`

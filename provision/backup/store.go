@@ -100,6 +100,8 @@ type Entry struct {
 	Manifest Manifest
 	// Err says why the manifest is invalid; nil if it is valid.
 	Err error
+	// Incomplete says how the names and sizes of its files differ from the manifest. It is nil if they match.
+	Incomplete error
 	// Verified is when the backup last passed verification.
 	Verified time.Time
 }
@@ -150,6 +152,10 @@ func readAs(dir, name string) Entry {
 		err = fmt.Errorf("its original name is %s: the directory was renamed to another time", Name(e.Manifest.Time))
 	}
 	e.Err, e.Verified = err, e.Manifest.Time
+	if err == nil {
+		sizes, listing := SizesIn(dir)
+		e.Incomplete = cmp.Or(listing, e.Manifest.CheckSizes(sizes))
+	}
 	var v verification
 	if data, err := usertext.ConfigLimit.ReadFile(filepath.Join(dir, verifiedFile)); err == nil && json.Unmarshal(data, &v) == nil && v.Digest == e.Manifest.Digest {
 		e.Verified = v.At

@@ -221,7 +221,7 @@ var errOvertaken = errors.New("its directory exists already")
 
 // Send uploads an intact local backup and reads it back. If the copy already
 // exists, Send only verifies it and returns true.
-func (p *Place) Send(ctx context.Context, e backup.Entry) (there bool, err error) {
+func (p *Place) Send(ctx context.Context, e backup.Entry, _ backup.Seal) (there bool, err error) {
 	m := e.Manifest
 	dir := path.Join(m.Cluster, e.Name())
 	if there, err := p.checkExisting(ctx, dir, m); there || err != nil {

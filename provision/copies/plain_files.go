@@ -19,7 +19,7 @@ import (
 
 // plainFiles is a backend's access to single files, in which the log of changes is kept.
 type plainFiles interface {
-	names(ctx context.Context, dir string) ([]string, error)
+	sizes(ctx context.Context, dir string) (map[string]int64, error)
 	put(ctx context.Context, file string, data []byte) error
 	delete(ctx context.Context, file string) error
 }
@@ -27,13 +27,13 @@ type plainFiles interface {
 // maxPlainBytes bounds the memory for one file.
 const maxPlainBytes = 1 << 30
 
-// ListNames returns the files and directories in dir, or none if dir is missing.
-func (p *Place) ListNames(ctx context.Context, dir string) ([]string, error) {
-	names, err := p.files.names(ctx, dir)
+// ListSizes returns the files and directories in dir with their sizes, or none if dir is missing.
+func (p *Place) ListSizes(ctx context.Context, dir string) (map[string]int64, error) {
+	sizes, err := p.files.sizes(ctx, dir)
 	if err != nil {
 		return nil, p.failed("list "+dir, err)
 	}
-	return names, nil
+	return sizes, nil
 }
 
 // ReadFile downloads a file into memory.
@@ -75,17 +75,18 @@ func (p *Place) Backups(ctx context.Context, cluster string) (all []backup.Entry
 	return all, err
 }
 
-func (b *bucket) names(ctx context.Context, dir string) (names []string, _ error) {
+func (b *bucket) sizes(ctx context.Context, dir string) (map[string]int64, error) {
+	sizes := map[string]int64{}
 	at := b.key(dir) + "/"
 	for o := range b.client.ListObjectsIter(ctx, b.name, minio.ListObjectsOptions{Prefix: at}) {
 		if o.Err != nil {
 			return nil, b.explain(o.Err)
 		}
 		if name := strings.Trim(strings.TrimPrefix(o.Key, at), "/"); name != "" {
-			names = append(names, name)
+			sizes[name] = o.Size
 		}
 	}
-	return names, ctx.Err()
+	return sizes, ctx.Err()
 }
 
 func (b *bucket) put(ctx context.Context, file string, data []byte) error {
@@ -98,15 +99,16 @@ func (b *bucket) delete(ctx context.Context, file string) error {
 	return b.explain(b.client.RemoveObject(ctx, b.name, b.key(file), minio.RemoveObjectOptions{}))
 }
 
-func (s *server) names(ctx context.Context, dir string) (names []string, _ error) {
+func (s *server) sizes(ctx context.Context, dir string) (map[string]int64, error) {
+	sizes := map[string]int64{}
 	found, err := s.ReadDirContext(ctx, s.at(dir))
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil, nil
 	}
 	for _, info := range found {
-		names = append(names, info.Name())
+		sizes[info.Name()] = info.Size()
 	}
-	return names, err
+	return sizes, err
 }
 
 // serverReserve is the space that single files leave free, so that they never fill a server's disk.

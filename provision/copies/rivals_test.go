@@ -36,7 +36,7 @@ func sendSnapshot(p Place, e backup.Entry) (finish func() error) {
 	arrive := sync.OnceFunc(func() { close(halted) })
 	p.files = haltingFiles{p.files, func() { arrive(); <-resume }}
 	go func() {
-		_, err := p.Send(bg, e)
+		_, err := p.Send(bg, e, backup.Seal{})
 		arrive()
 		ended <- err
 	}()
@@ -70,13 +70,13 @@ func TestALateUploadLeavesAFinishedCopyAlone(t *testing.T) {
 	storage := s3server.New(t, "backups")
 	p, dir := opens(t, s3At(storage, "s3://backups")), "prod/"+backup.Name(aday)
 	early, late := newBackup(t, t.TempDir(), aday, 0), newBackup(t, t.TempDir(), aday, 1<<20)
-	if _, err := p.Send(bg, early); err != nil {
+	if _, err := p.Send(bg, early, backup.Seal{}); err != nil {
 		t.Fatal(err)
 	}
 	if err := p.files.send(bg, late, dir, func(string, io.Reader) error { return nil }); !errors.Is(err, errOvertaken) {
 		t.Errorf("the late upload: %v", err)
 	}
-	if there, err := p.Send(bg, early); !there || err != nil {
+	if there, err := p.Send(bg, early, backup.Seal{}); !there || err != nil {
 		t.Errorf("the early copy: there %v, %v", there, err)
 	}
 	for o := range storage.Client.ListObjects(bg, "backups", minio.ListObjectsOptions{Prefix: "prod/."}) {

@@ -71,14 +71,14 @@ func opens(t testing.TB, c inventory.BackupCopy) *Place {
 // roundTrip sends, lists, fetches and removes a backup at any kind of location.
 func roundTrip(t *testing.T, p *Place, size int) {
 	e := newBackup(t, t.TempDir(), aday, size)
-	if there, err := p.Send(bg, e); err != nil || there {
+	if there, err := p.Send(bg, e, backup.Seal{}); err != nil || there {
 		t.Fatalf("there %v, %v", there, err)
 	}
-	if there, err := p.Send(bg, e); err != nil || !there {
+	if there, err := p.Send(bg, e, backup.Seal{}); err != nil || !there {
 		t.Errorf("sent again: there %v, %v", there, err)
 	}
 	newer := newBackup(t, t.TempDir(), aday.Add(time.Hour), 0)
-	if _, err := p.Send(bg, newer); err != nil {
+	if _, err := p.Send(bg, newer, backup.Seal{}); err != nil {
 		t.Fatal(err)
 	}
 	found, err := p.List(bg, "prod")
@@ -103,7 +103,7 @@ func roundTrip(t *testing.T, p *Place, size int) {
 	// Another backup of the same name is never written over.
 	second := newBackup(t, t.TempDir(), aday.Add(time.Hour), size)
 	if second.Manifest.Digest != newer.Manifest.Digest {
-		if _, err := p.Send(bg, second); err == nil || !strings.Contains(err.Error(), "another backup") {
+		if _, err := p.Send(bg, second, backup.Seal{}); err == nil || !strings.Contains(err.Error(), "another backup") {
 			t.Errorf("%v", err)
 		}
 	}
@@ -157,7 +157,7 @@ func TestSFTPCut(t *testing.T) {
 	for _, after := range []int64{6_000, 300_000, 1_000_000} {
 		p := opens(t, sftpAt(t, s, dir))
 		s.DropAfter(after)
-		_, err := p.Send(bg, e)
+		_, err := p.Send(bg, e, backup.Seal{})
 		if err == nil || !strings.Contains(err.Error(), p.String()) {
 			t.Errorf("after %d bytes: %v", after, err)
 		}
@@ -171,7 +171,7 @@ func TestSFTPCut(t *testing.T) {
 		}
 	}
 	p := opens(t, sftpAt(t, s, dir))
-	if _, err := p.Send(bg, e); err != nil {
+	if _, err := p.Send(bg, e, backup.Seal{}); err != nil {
 		t.Fatal(err)
 	}
 	left, err := os.ReadDir(filepath.Join(dir, "prod"))
@@ -185,7 +185,7 @@ func TestSFTPFetchCut(t *testing.T) {
 	s := sshd.New(t, sshd.Options{})
 	p := opens(t, sftpAt(t, s, t.TempDir()))
 	e := newBackup(t, t.TempDir(), aday, 1<<20)
-	if _, err := p.Send(bg, e); err != nil {
+	if _, err := p.Send(bg, e, backup.Seal{}); err != nil {
 		t.Fatal(err)
 	}
 	here := t.TempDir()
@@ -203,7 +203,7 @@ func TestSFTPDiskFull(t *testing.T) {
 	s := sshd.New(t, sshd.Options{Room: 200_000})
 	dir := t.TempDir()
 	p := opens(t, sftpAt(t, s, dir))
-	_, err := p.Send(bg, newBackup(t, t.TempDir(), aday, 1<<20))
+	_, err := p.Send(bg, newBackup(t, t.TempDir(), aday, 1<<20), backup.Seal{})
 	if err == nil || !strings.Contains(err.Error(), "no space left") {
 		t.Errorf("%v", err)
 	}
@@ -232,7 +232,7 @@ func TestSFTPDamage(t *testing.T) {
 	dir := t.TempDir()
 	p := opens(t, sftpAt(t, s, dir))
 	e := newBackup(t, t.TempDir(), aday, 0)
-	if _, err := p.Send(bg, e); err != nil {
+	if _, err := p.Send(bg, e, backup.Seal{}); err != nil {
 		t.Fatal(err)
 	}
 	file := filepath.Join(dir, "prod", backup.Name(aday), backup.SnapshotFile)
@@ -251,7 +251,7 @@ func TestSFTPDamage(t *testing.T) {
 	if err := found[0].Check(bg); !IsDamage(err) {
 		t.Errorf("read: %v", err)
 	}
-	if _, err := p.Send(bg, e); err == nil || !strings.Contains(err.Error(), "damaged and was kept") {
+	if _, err := p.Send(bg, e, backup.Seal{}); err == nil || !strings.Contains(err.Error(), "damaged and was kept") {
 		t.Errorf("sent again: %v", err)
 	}
 	var damaged *backup.DamagedError
@@ -265,7 +265,7 @@ func TestSFTPSilentCorruption(t *testing.T) {
 	s := sshd.New(t, sshd.Options{Rots: true})
 	dir := t.TempDir()
 	p := opens(t, sftpAt(t, s, dir))
-	if _, err := p.Send(bg, newBackup(t, t.TempDir(), aday, 0)); err == nil || !strings.Contains(err.Error(), "differs from the original when read back") {
+	if _, err := p.Send(bg, newBackup(t, t.TempDir(), aday, 0), backup.Seal{}); err == nil || !strings.Contains(err.Error(), "differs from the original when read back") {
 		t.Errorf("%v", err)
 	}
 	if left, err := os.ReadDir(filepath.Join(dir, "prod")); err != nil || len(left) != 0 {
@@ -278,7 +278,7 @@ func TestSFTPOtherContents(t *testing.T) {
 	s := sshd.New(t, sshd.Options{})
 	dir := t.TempDir()
 	p := opens(t, sftpAt(t, s, dir))
-	if _, err := p.Send(bg, newBackup(t, t.TempDir(), aday, 0)); err != nil {
+	if _, err := p.Send(bg, newBackup(t, t.TempDir(), aday, 0), backup.Seal{}); err != nil {
 		t.Fatal(err)
 	}
 	other := filepath.Join(newBackup(t, t.TempDir(), aday, 1<<20).Path, backup.SnapshotFile)
@@ -313,7 +313,7 @@ func TestSFTPSweeps(t *testing.T) {
 			}
 		}
 	}
-	if _, err := opens(t, sftpAt(t, s, dir)).Send(bg, newBackup(t, t.TempDir(), aday, 0)); err != nil {
+	if _, err := opens(t, sftpAt(t, s, dir)).Send(bg, newBackup(t, t.TempDir(), aday, 0), backup.Seal{}); err != nil {
 		t.Fatal(err)
 	}
 	left, err := filepath.Glob(filepath.Join(dir, "prod", ".*.part"))
@@ -338,7 +338,7 @@ func TestSFTPDiskHangs(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer p.Close()
-	if _, err := p.Send(bg, newBackup(t, t.TempDir(), aday, 1<<20)); err == nil || !strings.Contains(err.Error(), "has not answered for 2s") {
+	if _, err := p.Send(bg, newBackup(t, t.TempDir(), aday, 1<<20), backup.Seal{}); err == nil || !strings.Contains(err.Error(), "has not answered for 2s") {
 		t.Errorf("%v", err)
 	}
 }
@@ -350,7 +350,7 @@ func TestSFTPFetchTrustsNoManifest(t *testing.T) {
 	dir, here := t.TempDir(), t.TempDir()
 	p := opens(t, sftpAt(t, s, dir))
 	e := newBackup(t, t.TempDir(), aday, 0)
-	if _, err := p.Send(bg, e); err != nil {
+	if _, err := p.Send(bg, e, backup.Seal{}); err != nil {
 		t.Fatal(err)
 	}
 	if err := os.Rename(filepath.Join(dir, "prod"), filepath.Join(dir, "test")); err != nil {
@@ -363,7 +363,7 @@ func TestSFTPFetchTrustsNoManifest(t *testing.T) {
 		t.Errorf("there is %v, %v", left, err)
 	}
 
-	if _, err := p.Send(bg, e); err != nil {
+	if _, err := p.Send(bg, e, backup.Seal{}); err != nil {
 		t.Fatal(err)
 	}
 	endless := filepath.Join(dir, "prod", backup.Name(aday), backup.SnapshotFile)

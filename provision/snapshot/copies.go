@@ -27,6 +27,8 @@ type CopyOptions struct {
 	To []inventory.BackupCopy
 	// Here is the cluster host that runs this program, if any. masters:// skips it.
 	Here string
+	// Seal has the recipients of what goes to S3 or SFTP.
+	Seal backup.Seal
 }
 
 // OnMasters reports whether any location is masters://.
@@ -149,7 +151,7 @@ func CopyBackup(ctx context.Context, s *session.Session, dir string, o CopyOptio
 	for _, place := range copyLocations(s, o) {
 		places = append(places, CopyDestination{place.Name, func(ctx context.Context, e backup.Entry) (there bool, err error) {
 			err = place.Use(ctx, func(p *copies.Place) (err error) {
-				there, err = p.Send(ctx, e)
+				there, err = p.Send(ctx, e, o.Seal)
 				return err
 			})
 			return there, err

@@ -63,7 +63,7 @@ func OpenLog(ctx context.Context, s *session.Session, o LogOptions) (*Log, error
 	if l.cache, err = os.MkdirTemp("", "ha-install-log-"); err != nil {
 		return nil, err
 	}
-	l.archive = changelog.NewArchive(l.cluster, l.cache, l.options.Tell)
+	l.archive = changelog.NewArchive(l.cluster, l.cache, o.Expected.Openers, l.options.Tell)
 	if err = l.addLocal(ctx); err == nil {
 		l.addLocations(ctx, s)
 		err = l.keepOnly(o.From)

@@ -49,7 +49,7 @@ var layers = []string{
 	"provision/internal/ferry",
 	"provision/internal/declared",
 	"provision/internal/spread upstream addonsource hostpkg boot copies relay preflight netpolicy clusterdns schedule versions haproxy",
-	"provision/objects/stored",
+	"provision/objects/stored provision/internal/restorable",
 	"provision/internal/changelog firewall hostfacts linkprobe provision/internal/helm",
 	"provision/internal/steps backup hostfiles sshhost provision/internal/staticpod provision/internal/keyring",
 	"layout system sshconn provision/internal/look",

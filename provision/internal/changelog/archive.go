@@ -11,6 +11,7 @@ import (
 	"strconv"
 	"sync"
 
+	"filippo.io/age"
 	"golang.org/x/sync/errgroup"
 )
 
@@ -24,6 +25,7 @@ type Source struct {
 type Archive struct {
 	cluster string
 	cache   string // a private directory
+	openers []age.Identity
 	tell    func(string)
 
 	mu    sync.Mutex
@@ -40,8 +42,8 @@ type stored struct {
 }
 
 // NewArchive downloads into the directory cache. tell gets a warning for each file that is left out.
-func NewArchive(cluster, cache string, tell func(string)) *Archive {
-	return &Archive{cluster: cluster, cache: cache, tell: tell}
+func NewArchive(cluster, cache string, openers []age.Identity, tell func(string)) *Archive {
+	return &Archive{cluster: cluster, cache: cache, openers: openers, tell: tell}
 }
 
 // Add lists a source. It may be called concurrently.

@@ -115,8 +115,25 @@ func cover(files []*stored, after, to int64) (chosen []*stored, last int64) {
 
 // Reach returns the newest revision to which the files' names promise to lead from a backup.
 func (a *Archive) Reach(base backup.Manifest, to int64) int64 {
-	_, last := cover(a.usable(func(f File) bool { return f.Follows(base) }), spanOf(backup.Entry{Manifest: base}).last, to)
+	last, _ := Reach(a.Files(), base, to)
 	return last
+}
+
+// Reach returns the newest revision, up to a limit, to which the names and sizes of files promise to lead from a backup.
+// at is when the last file on that way ends, or the backup's time if no file continues it.
+func Reach(files []File, base backup.Manifest, to int64) (last int64, at time.Time) {
+	var usable []*stored
+	for _, f := range files {
+		if !f.Cut && f.Follows(base) {
+			usable = append(usable, &stored{File: f})
+		}
+	}
+	slices.SortFunc(usable, func(a, b *stored) int { return byRevision(a.File, b.File) })
+	chosen, last := cover(usable, spanOf(backup.Entry{Manifest: base}).last, to)
+	if len(chosen) == 0 {
+		return last, base.Time
+	}
+	return last, chosen[len(chosen)-1].Time
 }
 
 var errForked = errors.New("it belongs to another history")

@@ -6,6 +6,8 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+
+	"github.com/ha-install/ha-install/provision/backup"
 )
 
 // Directory is a Location on this machine.
@@ -15,17 +17,14 @@ func (d Directory) path(name string) string {
 	return filepath.Join(string(d), filepath.FromSlash(name))
 }
 
-// ListNames implements Location.
-func (d Directory) ListNames(_ context.Context, dir string) ([]string, error) {
-	entries, err := os.ReadDir(d.path(dir))
-	if errors.Is(err, fs.ErrNotExist) {
-		return nil, nil
-	}
-	var names []string
-	for _, e := range entries {
-		names = append(names, e.Name())
-	}
-	return names, err
+// ListSizes implements Location.
+func (d Directory) ListSizes(_ context.Context, dir string) (map[string]int64, error) {
+	return backup.SizesIn(d.path(dir))
+}
+
+// Backups lists the cluster's full backups beside the log.
+func (d Directory) Backups(_ context.Context, cluster string) ([]backup.Entry, error) {
+	return backup.In(string(d), cluster).List()
 }
 
 // ReadFile implements Location.

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"maps"
 	"path"
 	"regexp"
 	"slices"
@@ -33,10 +34,15 @@ func (h History) ClusterID() string {
 	return id
 }
 
-// Location stores files. Names have slashes, and begin with the cluster's name.
+// Lister lists files. Names have slashes, and begin with the cluster's name.
+type Lister interface {
+	// ListSizes returns the names in dir with their sizes, or none if dir is missing. A directory's size means nothing.
+	ListSizes(ctx context.Context, dir string) (map[string]int64, error)
+}
+
+// Location stores files.
 type Location interface {
-	// ListNames returns the files and directories in dir, or none if dir is missing.
-	ListNames(ctx context.Context, dir string) ([]string, error)
+	Lister
 	ReadFile(ctx context.Context, name string) ([]byte, error)
 	// WriteFile creates a file atomically, which only its owner can read.
 	WriteFile(ctx context.Context, name string, data []byte) error
@@ -50,6 +56,8 @@ type File struct {
 	History     History
 	First, Last int64
 	Time        time.Time // when Last was seen
+	Size        int64     // in bytes, as it was listed
+	Cut         bool      // its size shows that it is not whole
 }
 
 const (
@@ -66,10 +74,10 @@ func historyDir(cluster string, h History) string { return path.Join(cluster, lo
 
 func newFile(cluster string, h History, first, last int64, at time.Time) File {
 	name := fmt.Sprintf("%012d/%012d-%012d-%s.log", last/groupSize*groupSize, first, last, at.UTC().Format(timeLayout))
-	return File{path.Join(historyDir(cluster, h), name), h, first, last, at}
+	return File{Path: path.Join(historyDir(cluster, h), name), History: h, First: first, Last: last, Time: at}
 }
 
-func parseFile(h History, file string) (File, bool) {
+func parseFile(h History, file string, size int64) (File, bool) {
 	parts := fileName.FindStringSubmatch(path.Base(file))
 	if parts == nil {
 		return File{}, false
@@ -77,17 +85,17 @@ func parseFile(h History, file string) (File, bool) {
 	first, _ := strconv.ParseInt(parts[1], 10, 64) // 18 digits fit
 	last, _ := strconv.ParseInt(parts[2], 10, 64)
 	at, err := time.Parse(timeLayout, parts[3])
-	return File{file, h, first, last, at}, err == nil && first <= last
+	return File{Path: file, History: h, First: first, Last: last, Time: at, Size: size, Cut: size == 0}, err == nil && first <= last
 }
 
 // List returns the files of all histories of a cluster.
-func List(ctx context.Context, at Location, cluster string) ([]File, error) {
-	dirs, err := at.ListNames(ctx, path.Join(cluster, logDir))
+func List(ctx context.Context, at Lister, cluster string) ([]File, error) {
+	dirs, err := at.ListSizes(ctx, path.Join(cluster, logDir))
 	if err != nil {
 		return nil, err
 	}
 	var all []File
-	for _, dir := range dirs {
+	for _, dir := range slices.Sorted(maps.Keys(dirs)) {
 		name, _, _ := strings.Cut(dir, ".") // a log that was moved aside has a suffix
 		if !strings.Contains(name, "-") {
 			continue
@@ -102,27 +110,27 @@ func List(ctx context.Context, at Location, cluster string) ([]File, error) {
 }
 
 // listAfter returns the files of a history that end after a revision.
-func listAfter(ctx context.Context, at Location, cluster string, h History, after int64) ([]File, error) {
+func listAfter(ctx context.Context, at Lister, cluster string, h History, after int64) ([]File, error) {
 	return listDir(ctx, at, historyDir(cluster, h), h, after)
 }
 
 // listDir sorts by the first revision, and then the longest first.
-func listDir(ctx context.Context, at Location, dir string, h History, after int64) ([]File, error) {
-	groups, err := at.ListNames(ctx, dir)
+func listDir(ctx context.Context, at Lister, dir string, h History, after int64) ([]File, error) {
+	groups, err := at.ListSizes(ctx, dir)
 	if err != nil {
 		return nil, err
 	}
 	var all []File
-	for _, group := range groups {
+	for group := range groups {
 		if start, err := strconv.ParseInt(group, 10, 64); err != nil || start+groupSize <= after {
 			continue
 		}
-		names, err := at.ListNames(ctx, path.Join(dir, group))
+		names, err := at.ListSizes(ctx, path.Join(dir, group))
 		if err != nil {
 			return nil, err
 		}
-		for _, name := range names {
-			if f, ok := parseFile(h, path.Join(dir, group, name)); ok && f.Last > after {
+		for name, size := range names {
+			if f, ok := parseFile(h, path.Join(dir, group, name), size); ok && f.Last > after {
 				all = append(all, f)
 			}
 		}
@@ -132,7 +140,7 @@ func listDir(ctx context.Context, at Location, dir string, h History, after int6
 }
 
 func byRevision(a, b File) int {
-	return cmp.Or(cmp.Compare(a.First, b.First), cmp.Compare(b.Last, a.Last))
+	return cmp.Or(cmp.Compare(a.First, b.First), cmp.Compare(b.Last, a.Last), cmp.Compare(a.Path, b.Path))
 }
 
 // segments checks a file's contents against their checksums and its name. The name reveals a file that was cut

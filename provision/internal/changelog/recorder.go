@@ -12,6 +12,7 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 
 	"github.com/ha-install/ha-install/inventory/redact"
+	"github.com/ha-install/ha-install/provision/backup"
 )
 
 // Master is what a master's files say about the cluster.
@@ -35,7 +36,9 @@ type Recorder struct {
 	// Shortage returns the number of bytes that Directory's disk should have free, and has not.
 	Shortage     func() (int64, error)
 	Destinations []Destination
-	Tell         func(string)
+	// Seal returns the recipients of what goes to the destinations.
+	Seal func(context.Context) (backup.Seal, error)
+	Tell func(string)
 	// Interval is the time between two segments. All other times are multiples of it. The default is five seconds.
 	Interval time.Duration
 

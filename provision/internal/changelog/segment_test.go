@@ -62,7 +62,7 @@ func TestAFileReadsBackOrIsRefused(t *testing.T) {
 	for seed := range uint64(40) {
 		random := rand.New(rand.NewPCG(seed, 0))
 		f, data, want := randomFile(t, random, 1+random.Int64N(1e13))
-		if named, ok := parseFile(ours, f.Path); !ok || named != f {
+		if named, ok := parseFile(ours, f.Path, 1); !ok || named.Path != f.Path || named.First != f.First || named.Last != f.Last || !named.Time.Equal(f.Time) {
 			t.Fatalf("seed %d: the name %s gives %+v", seed, f.Path, named)
 		}
 		if got, err := parse(f, data); err != nil || !reflect.DeepEqual(got, want) {
@@ -117,7 +117,7 @@ func TestVersion1Opens(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	f, _ := parseFile(ours, name)
+	f, _ := parseFile(ours, name, 1)
 	if got, err := parse(f, data); err != nil || !reflect.DeepEqual(got, want) {
 		t.Errorf("%+v, %v", got, err)
 	}
