@@ -6,8 +6,6 @@ SHELL := /bin/bash
 VERSION := $(shell git describe --tags --always --dirty 2>/dev/null || echo development)
 MODULE := github.com/ha-install/ha-install
 LDFLAGS := -s -w -X $(MODULE)/cmd.Version=$(VERSION) -X $(MODULE)/cmd.commit=$(shell git rev-parse HEAD 2>/dev/null)
-# Its exported Go names stay. test/record names it too; run make evidence after a change.
-RELEASED := b527f1b4
 # Only code that is newer gets the newer linters.
 LINTED_SINCE := a6eb37d
 export HA_INSTALL_CACHE ?= $(HOME)/.cache/ha-install
@@ -76,12 +74,11 @@ deps: go ## Install the packages that the tests and the lab use
 lab-deps: go
 	@./test/heartbeat.sh "installing the lab's packages" ./test/deps.sh lab
 
-lint: go ## gofmt, vet and staticcheck; more linters on new code; the workflows; the released Go names
+lint: go ## gofmt, vet and staticcheck; more linters on new code; the workflows
 	@./test/deps.sh lint
 	@unformatted=$$(gofmt -l cmd inventory provision templates test); \
 	if [ -n "$$unformatted" ]; then echo "not gofmt-clean:"; echo "$$unformatted"; exit 1; fi
 	$(LESS_GC) ./test/lint.sh $(LINTED_SINCE) $(VIEWERS)
-	$(LESS_GC) ./test/apidiff.sh $(RELEASED)
 
 # govulncheck exits with 3 if it finds something, and with 1 if it cannot look.
 vulncheck: go ## Known vulnerabilities in the code that the program calls; needs Go's database

@@ -14,8 +14,8 @@ import (
 // File is the record's path in a checkout.
 const File = "test/e2e/record.tsv"
 
-// Release is the last release. The Makefile names it too.
-const Release = "b527f1b4"
+// Release is the last release. Run make evidence after a change.
+const Release = "6f389c4d"
 
 const (
 	header = "suite\tcommit\tminutes\tresult\tfailures\tlast release\tchecksum"

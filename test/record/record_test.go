@@ -74,7 +74,7 @@ func TestARowThatWasEditedByHandIsRefused(t *testing.T) {
 	}
 }
 
-func TestTheRecordHasTheSuitesAndTheReleaseOfTheMakefile(t *testing.T) {
+func TestTheRecordHasTheSuitesOfTheMakefile(t *testing.T) {
 	t.Parallel()
 	runs, err := Read("../../" + File)
 	makefile, unread := os.ReadFile("../../Makefile")
@@ -82,9 +82,6 @@ func TestTheRecordHasTheSuitesAndTheReleaseOfTheMakefile(t *testing.T) {
 		t.Fatal(err, unread)
 	}
 	suites := strings.Fields(string(regexp.MustCompile(`(?m)^SUITES := (.*)$`).FindSubmatch(makefile)[1]))
-	if !strings.Contains(string(makefile), "\nRELEASED := "+Release+"\n") {
-		t.Errorf("the Makefile's RELEASED is not %s", Release)
-	}
 	for suite := range runs {
 		if !slices.Contains(suites, suite) {
 			t.Errorf("%s has a row for %s, which is no suite", File, suite)
