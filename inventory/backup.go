@@ -8,6 +8,7 @@ import (
 
 	"filippo.io/age"
 
+	"github.com/ha-install/ha-install/inventory/duration"
 	"github.com/ha-install/ha-install/inventory/strictyaml"
 )
 
@@ -49,7 +50,7 @@ func (b Backup) Every() time.Duration {
 	if calendar, err := ParseCalendar(b.Cron()); err == nil {
 		return calendar.longestGap()
 	}
-	d, _ := time.ParseDuration(b.Schedule) // Parse has validated it
+	d, _ := duration.Parse(b.Schedule) // Parse has validated it
 	return d
 }
 
@@ -118,7 +119,7 @@ func (v *validator) schedule(b Backup) {
 		}
 		return
 	}
-	switch d, err := time.ParseDuration(b.Schedule); {
+	switch d, err := duration.Parse(b.Schedule); {
 	case err != nil:
 		v.err(path, strictyaml.Quote(b.Schedule)+" is not a duration", interval+`; or a cron expression, such as "0 2 * * *"`)
 	case d < shortestSchedule, d > longestSchedule, d%time.Second != 0:

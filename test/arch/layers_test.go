@@ -69,7 +69,7 @@ var layers = []string{
 	"inventory/hostlist",
 	"inventory/",
 	"inventory/strictyaml",
-	"inventory/usertext inventory/redact inventory/serverurl inventory/hostrange inventory/window",
+	"inventory/usertext inventory/redact inventory/serverurl inventory/hostrange inventory/window inventory/duration",
 }
 
 // depths returns each package's line in layers, by directory.
