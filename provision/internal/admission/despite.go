@@ -85,7 +85,7 @@ func writeBypassing(ctx context.Context, client *kube.Client, write func(context
 				return err
 			}
 		}
-		if failed := bypass(ctx, client, dead); failed != nil {
+		if failed := Bypass(ctx, client, dead); failed != nil {
 			return errors.Join(err, failed)
 		}
 	}
@@ -95,8 +95,8 @@ func bypassNotice(webhook string) string {
 	return "the webhook " + webhook + " does not answer, and would block the repair; it is bypassed for this step"
 }
 
-// bypass also gives the API servers a moment to see it.
-func bypass(ctx context.Context, client *kube.Client, webhooks []string) error {
+// Bypass bypasses the named webhooks until EndBypass. It gives the API servers a moment to see that.
+func Bypass(ctx context.Context, client *kube.Client, webhooks []string) error {
 	own := []string{metav1.NamespaceSystem, kube.NodeLeases}
 	if err := addCondition(ctx, client, forRepair, own, func(h hook) bool { return slices.Contains(webhooks, h.name) }); err != nil {
 		return fmt.Errorf("bypassing the webhook: %w", err)

@@ -19,7 +19,7 @@ func WithoutDeadWebhooks(ctx context.Context, client *kube.Client, tell func(str
 		for _, name := range dead {
 			tell(bypassNotice(name))
 		}
-		if err := bypass(ctx, client, dead); err != nil {
+		if err := Bypass(ctx, client, dead); err != nil {
 			return errors.Join(err, EndBypass(ctx, client))
 		}
 	}
