@@ -5,13 +5,28 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"log"
 	"os"
 	"path/filepath"
 	"strings"
 	"testing"
 
+	"github.com/ha-install/ha-install/provision/backup"
 	"github.com/ha-install/ha-install/provision/upstream"
 )
+
+// TestMain keeps the identities of the tests' clusters out of the tester's configuration directory.
+func TestMain(m *testing.M) {
+	dir, err := os.MkdirTemp("", "identities-")
+	if err == nil {
+		err = os.Setenv(backup.EnvKeychain, dir)
+	}
+	if err != nil {
+		log.Fatal(err)
+	}
+	defer func() { _ = os.RemoveAll(dir) }() // it is in the temporary directory
+	m.Run()
+}
 
 // run executes one command line, away from the tester's own configuration.
 func run(t *testing.T, in string, args ...string) (code int, out, errOut string) {

@@ -9,7 +9,6 @@ import (
 	"github.com/ha-install/ha-install/cmd/approval"
 	"github.com/ha-install/ha-install/cmd/backupcmd"
 	"github.com/ha-install/ha-install/cmd/cli"
-	"github.com/ha-install/ha-install/cmd/exitcode"
 	"github.com/ha-install/ha-install/cmd/progress"
 	"github.com/ha-install/ha-install/inventory"
 	"github.com/ha-install/ha-install/provision/backup"
@@ -37,7 +36,7 @@ func (f *rebuildFlags) add(c *cobra.Command) {
 	c.MarkFlagsMutuallyExclusive("plan", "confirm")
 	c.Flags().StringVar(&f.backups, "backup-directory", "", `directory to read backups from and to back up the current state to (default "backups" beside the inventory)`)
 	_ = c.MarkFlagDirname("backup-directory") // cannot fail: the flag exists
-	c.Flags().StringVar(&f.identity, "identity", "", "age identity file to decrypt and check the backup's keys; needed on bare hosts")
+	c.Flags().StringVar(&f.identity, "identity", "", "age identity file that opens the backup, if neither this machine nor a master has the cluster's identity")
 	_ = c.MarkFlagFilename("identity") // cannot fail: the flag exists
 	backupcmd.AddLeaveFlag(c, &f.leave)
 	f.encryption.Add(c)
@@ -45,14 +44,12 @@ func (f *rebuildFlags) add(c *cobra.Command) {
 
 // backup returns the options for backing up the current state and for verifying an
 // existing backup.
-func (f *rebuildFlags) backup(cluster *inventory.Cluster, base string) (o snapshot.Options, want backup.Expected, err error) {
+func (f *rebuildFlags) backup(c *cobra.Command, cluster *inventory.Cluster, base string) (o snapshot.Options, want backup.Expected, err error) {
 	if o.Seal, err = f.encryption.Seal(cluster); err != nil {
 		return o, want, err
 	}
 	o.Directory, o.LeaveOnMasters = backupcmd.BackupDirectory(base, f.backups), f.leave
-	if want.Openers, err = backup.LoadIdentities(f.identity, ""); err != nil {
-		err = &exitcode.UsageError{Err: err}
-	}
+	want.Openers, err = backupcmd.Openers(c, cluster, base, f.identity, f.encryption.PassphraseFile)
 	return o, want, err
 }
 

@@ -80,7 +80,7 @@ func newRecover() *cobra.Command {
 			return err
 		}
 		o := recovery.Options{Way: recovery.Way(way), Lost: flags.lost}
-		if o.Backup, o.Expected, err = flags.backup(cluster, base); err != nil {
+		if o.Backup, o.Expected, err = flags.backup(c, cluster, base); err != nil {
 			return err
 		}
 		return flags.rebuild(c, cluster, base, args, "rebuilds etcd on the remaining masters, or removes the old cluster from masters that came back",

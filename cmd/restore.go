@@ -13,7 +13,6 @@ import (
 	"github.com/ha-install/ha-install/cmd/exitcode"
 	"github.com/ha-install/ha-install/cmd/progress"
 	"github.com/ha-install/ha-install/inventory"
-	"github.com/ha-install/ha-install/provision/backup"
 	"github.com/ha-install/ha-install/provision/restore"
 	"github.com/ha-install/ha-install/provision/session"
 )
@@ -43,7 +42,8 @@ and pod network back. Finally, restore creates, scales and deletes a Deployment,
 verifies the cluster as apply does.
 
 New hosts may have different names, addresses and endpoint. They need the backup's CA
-and encryption key, so pass --identity or --passphrase-file. The backup's networks must
+and encryption key, which restore opens with this machine's copy of the cluster's identity.
+On a machine without it, pass --identity or --passphrase-file. The backup's networks must
 match the inventory, and no old master may still be serving. restore then installs as
 apply does, but starts the first etcd member from the backup, as a new cluster. It
 deletes the old Nodes before any host joins, so their pods are recreated on the new
@@ -69,7 +69,7 @@ func newRestore() *cobra.Command {
 		Example: `  ha-install restore --plan --from 2026-11-23T04-26-01Z inventory.yaml
   ha-install restore --from backups/prod/2026-11-23T04-26-01Z inventory.yaml
   ha-install restore --from s3://bucket/backups/prod/2026-11-23T04-26-01Z inventory.yaml
-  ha-install restore --from 2026-11-23T04-26-01Z --identity key.txt new-hosts.yaml
+  ha-install restore --from 2026-11-23T04-26-01Z new-hosts.yaml
   ha-install restore --plan --at 14:05 inventory.yaml
   ha-install restore --at latest --identity key.txt new-hosts.yaml`,
 	})
@@ -89,12 +89,10 @@ func newRestore() *cobra.Command {
 			return err
 		}
 		o := restore.Options{Again: again}
-		if o.Backup, o.Expected, err = flags.backup(cluster, base); err != nil {
+		if o.Backup, o.Expected, err = flags.backup(c, cluster, base); err != nil {
 			return err
 		}
-		if o.Openers, err = backup.LoadIdentities(flags.identity, flags.encryption.PassphraseFile); err != nil {
-			return &exitcode.UsageError{Err: err}
-		}
+		o.Openers = o.Expected.Openers
 		if at.Given() {
 			defer at.Close()
 			source := backupcmd.MomentSource{Cluster: cluster, Base: base, Directory: o.Backup.Directory, From: from, Expected: o.Expected, Keep: !flags.planOnly}

@@ -23,6 +23,7 @@ import (
 	"github.com/ha-install/ha-install/cmd/progress"
 	"github.com/ha-install/ha-install/inventory"
 	"github.com/ha-install/ha-install/inventory/redact"
+	"github.com/ha-install/ha-install/provision/backup"
 	"github.com/ha-install/ha-install/provision/host"
 	"github.com/ha-install/ha-install/provision/phase"
 	"github.com/ha-install/ha-install/provision/sshconn"
@@ -134,6 +135,9 @@ before and after every change.`,
 		}
 		if debug, _ := c.Flags().GetBool("debug"); debug { // a verb may have its own flag of that name
 			progress.DebugTo(c, c.ErrOrStderr())
+		}
+		if backup.KeychainOf(c.Context()) == nil {
+			c.SetContext(backup.WithKeychain(c.Context(), backup.UserKeychain()))
 		}
 		return askSudoPassword(c)
 	}

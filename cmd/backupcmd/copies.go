@@ -79,6 +79,7 @@ func connectForCopies(ctx context.Context, cluster *inventory.Cluster, base stri
 func newBackupCopy() *cobra.Command {
 	var output, directory string
 	var copyTo CopyFlags
+	var encryption EncryptionFlags
 	c := &cobra.Command{
 		Use:   "copy INVENTORY [NAME]",
 		Short: "Copy a backup to the locations that do not have it yet",
@@ -94,6 +95,7 @@ location that lacks it. It reads existing copies and compares them with the back
 	cli.OutputFlag(c, &output, "text", "json")
 	directoryFlag(c, &directory)
 	copyTo.addTo(c)
+	c.Flags().StringVar(&encryption.PassphraseFile, "passphrase-file", "", "seal the copies with the passphrase in the first line of this file, as backup create does")
 	c.RunE = func(c *cobra.Command, args []string) error {
 		f, err := findBackups(c, args[0], directory)
 		if err != nil {
@@ -116,8 +118,14 @@ location that lacks it. It reads existing copies and compares them with the back
 		if err := verifyToCopy(c, e, f.cluster); err != nil {
 			return err
 		}
-		s, end := connectForCopies(c.Context(), f.cluster, f.base, o)
-		defer end()
+		if o.Seal, err = encryption.Seal(f.cluster); err != nil {
+			return err
+		}
+		s := session.ConnectAsync(c.Context(), f.cluster, f.base, cli.Dial(c.Context())) // the masters have the identity
+		defer s.Close()
+		if o, err = o.SealedFor(c.Context(), s, e.Manifest, func(text string) { fmt.Fprintln(c.ErrOrStderr(), text) }); err != nil {
+			return err
+		}
 		made, err := snapshot.CopyBackup(c.Context(), s, e.Path, o, func(made snapshot.CopyResult) {
 			if output != "json" && made.Err == "" {
 				fmt.Fprintln(c.OutOrStdout(), made)

@@ -38,11 +38,11 @@ If it is damaged, fetch tries the next location.
 	c.Flags().StringVar(&identity, "identity", "", "decrypt and check the keys with the age identities (AGE-SECRET-KEY-1...) in this file")
 	c.Flags().StringVar(&phrase, "passphrase-file", "", "decrypt and check the keys with the passphrase in the first line of this file")
 	c.RunE = func(c *cobra.Command, args []string) error {
-		openers, err := backup.LoadIdentities(identity, phrase)
-		if err != nil {
-			return &exitcode.UsageError{Err: err}
-		}
 		cluster, base, err := cli.Load(c, args[0])
+		if err != nil {
+			return err
+		}
+		openers, err := openersToCheck(c, cluster, base, identity, phrase)
 		if err != nil {
 			return err
 		}

@@ -84,9 +84,9 @@ func (f *ObjectFlags) Check(names []string, selects bool) error {
 
 // Read boots the backup and selects from it. It also returns the backup's name. cluster may be nil.
 func (f *ObjectFlags) Read(c *cobra.Command, cluster *inventory.Cluster, base string, names []string) (set objects.Set, name string, err error) {
-	openers, err := backup.LoadIdentities(f.identity, f.phrase)
+	openers, err := Openers(c, cluster, base, f.identity, f.phrase)
 	if err != nil {
-		return set, "", &exitcode.UsageError{Err: err}
+		return set, "", err
 	}
 	defer f.at.Close()
 	e, err := f.verified(c, cluster, base, backup.Expected{Openers: openers})
@@ -129,7 +129,7 @@ func (f *ObjectFlags) boot(c *cobra.Command, cluster *inventory.Cluster, base st
 	if o.Bundle, err = bundleToBoot(c, "reading a backup", f.bundle, cluster, base); err != nil {
 		return set, err
 	}
-	if cluster != nil && (len(o.Openers) == 0 || o.Backup.Manifest.Keys == nil) {
+	if _, closed := backup.OpenKeys(filepath.Join(o.Backup.Path, backup.KeysFile), o.Openers); closed != nil && cluster != nil {
 		s := session.ConnectAsync(c.Context(), cluster, base, cli.Dial(c.Context()))
 		o.Encryption = snapshot.Encryption(c.Context(), s)
 		_ = s.Close() // it was only read

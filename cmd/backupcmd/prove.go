@@ -153,6 +153,9 @@ func (p *proofRun) run() (err error) {
 	if err != nil {
 		return err
 	}
+	if r.Manifest.Keys != nil && !r.Opened {
+		return &exitcode.UsageError{Err: errors.New("--prove needs --identity or --passphrase-file, because no identity that it has found opens the backup's keys")}
+	}
 	if p.boot.Backup, err = p.addLog(backup.Read(r.Path), dir); err != nil {
 		return err
 	}

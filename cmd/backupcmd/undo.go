@@ -84,9 +84,9 @@ func (f *ObjectFlags) newSearch(c *cobra.Command, cluster *inventory.Cluster, ba
 	if cluster == nil && f.from == "" {
 		return nil, &exitcode.UsageError{Err: errors.New("name an inventory, or a backup with --from")}
 	}
-	openers, err := backup.LoadIdentities(f.identity, f.phrase)
+	openers, err := Openers(c, cluster, base, f.identity, f.phrase)
 	if err != nil {
-		return nil, &exitcode.UsageError{Err: err}
+		return nil, err
 	}
 	selection := objects.Selection{Namespaces: f.namespaces, Names: names}
 	return &deletionSearch{ObjectFlags: f, c: c, cluster: cluster, base: base, selection: selection, openers: openers}, nil

@@ -33,7 +33,7 @@ func loggedAfter(log *snapshot.Log, after, to int64) stored.History {
 func (u *deletionSearch) withLog(ctx context.Context, use func(*snapshot.Log, []backup.Manifest) error) error {
 	s := session.ConnectAsync(ctx, u.cluster, u.base, cli.Dial(ctx))
 	defer s.Close()
-	log, err := snapshot.OpenLog(ctx, s, snapshot.LogOptions{Directory: BackupDirectory(u.base, u.directory), Tell: u.tell})
+	log, err := snapshot.OpenLog(ctx, s, snapshot.LogOptions{Directory: BackupDirectory(u.base, u.directory), Expected: backup.Expected{Openers: u.openers}, Tell: u.tell})
 	if err != nil {
 		return err
 	}

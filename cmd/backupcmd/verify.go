@@ -7,6 +7,7 @@ import (
 	"io"
 	"strings"
 
+	"filippo.io/age"
 	"github.com/spf13/cobra"
 
 	"github.com/ha-install/ha-install/cmd/cli"
@@ -31,9 +32,10 @@ Given an inventory, it checks the newest backup, or all with --all. It compares 
 CA fingerprint with that of the reachable masters, unless you pass --offline. Given
 a backup or a directory of backups, it checks them all and contacts no host.
 
---identity or --passphrase-file decrypts the keys in memory. They must hold this
-cluster's complete CA set and the encryption-at-rest key. Without these flags,
-verify only compares their checksum.
+verify decrypts the keys in memory with the cluster's identity, which it finds on this
+machine or on a master. They must hold this cluster's complete CA set and the
+encryption-at-rest key. Of keys that are sealed for others, it only compares the checksum.
+With --identity it tries only that file, and fails if that does not open the keys.
 
 ` + bootHelp + `
 
@@ -48,8 +50,8 @@ func newBackupVerify() *cobra.Command {
 		Short: "Check that backups are intact",
 		Long:  verifyHelp,
 		Example: `  ha-install backup verify inventory.yaml
-  ha-install backup verify --boot --identity key.txt inventory.yaml
-  ha-install backup verify --prove --identity key.txt inventory.yaml
+  ha-install backup verify --boot inventory.yaml
+  ha-install backup verify --prove inventory.yaml
   ha-install backup verify --identity key.txt /srv/backups/prod/2026-11-23T04-05-06Z`,
 	})
 	cli.OutputFlag(c, &f.output, "text", "json")
@@ -71,17 +73,14 @@ type verifyFlags struct {
 }
 
 func (f *verifyFlags) run(c *cobra.Command, args []string) error {
-	openers, err := backup.LoadIdentities(f.identity, f.phrase)
-	if err == nil && f.boots.prove && len(openers) == 0 {
-		err = errors.New("--prove needs --identity or --passphrase-file, because a restore to new hosts needs the backup's keys")
-	}
-	if err != nil {
-		return &exitcode.UsageError{Err: err}
-	}
 	set, err := findBackups(c, args[0], f.directory)
 	if err == nil && !f.boots.prove {
 		err = set.requireAny()
 	}
+	if err != nil {
+		return err
+	}
+	openers, err := f.openers(c, set)
 	if err != nil {
 		return err
 	}
@@ -110,6 +109,14 @@ func (f *verifyFlags) run(c *cobra.Command, args []string) error {
 	}
 	newest.Backup = set.all[0]
 	return reportVerified(c, f.output, reports, f.boots, newest)
+}
+
+// openers asks no master for its identity under --offline.
+func (f *verifyFlags) openers(c *cobra.Command, set backupSet) ([]age.Identity, error) {
+	if f.offline {
+		set.cluster = nil
+	}
+	return openersToCheck(c, set.cluster, set.base, f.identity, f.phrase)
 }
 
 // reportVerified prints the reports. With --boot it test-restores the newest backup, if
@@ -193,7 +200,7 @@ func verifiedSummary(r backup.Report) string {
 	case r.Opened:
 		text += "; secrets decrypted, CA matches"
 	default:
-		text += "; secrets encrypted, not decrypted"
+		text += "; secrets encrypted, not decrypted: that needs --identity or --passphrase-file"
 	}
 	if len(r.EncryptedWith) > 0 {
 		text += "; Secrets need " + strings.Join(r.EncryptedWith, ", ")

@@ -167,7 +167,7 @@ func prepareHosts(k *node.Kit) []phase.Stage {
 		stages = append(stages, k.InParallel(c.Nodes(), node.Images))
 	}
 	return append(append(stages, rejoin.CatchUp(k)...),
-		k.InParallel(c.ControlPlanes(), node.PushSecrets),
+		phase.Together(k.InParallel(c.ControlPlanes(), node.PushSecrets), phase.One(node.ShareIdentity(k))),
 		k.InParallel(c.ControlPlanes(), node.MarkCAFingerprint),
 		k.InParallel(append(c.Workers(), inventory.DedicatedBalancers(c.Spec.Hosts)...), node.MarkCAFingerprint),
 	)

@@ -74,7 +74,7 @@ func joinOnly(k *node.Kit, lacks autobackup.Lacks) []phase.Stage {
 		phase.InParallel(joining, func(ih inventory.Host) phase.Phase { return node.Configure(k, ih) }),
 		k.InParallel(joining, node.Images),
 	}, rejoin.CatchUp(k), []phase.Stage{
-		k.InParallel(joining, node.PushSecrets),
+		phase.Together(k.InParallel(joining, node.PushSecrets), phase.One(node.ShareIdentity(k))),
 		k.InParallel(bare, node.MarkCAFingerprint),
 	}, rejoin.BothEndpoints(k), balancer.Stages(k), []phase.Stage{
 		k.InParallel(joining, controlplane.Prepare),

@@ -21,7 +21,7 @@ func Install() session.Workflow {
 				Run: "set it, for example to 6h, then run the same command again; --off removes the timers",
 			}
 		}
-		return Stages(k), CheckCredentials(ctx, k.Session)
+		return append([]phase.Stage{phase.One(node.ShareIdentity(k))}, Stages(k)...), CheckCredentials(ctx, k.Session)
 	})
 	w.Needs = isMaster
 	return w

@@ -23,19 +23,6 @@ import (
 	"github.com/ha-install/ha-install/templates"
 )
 
-// Seal lists the recipients of the encrypted key archive. With the zero Seal, a
-// backup has no key archive.
-type Seal struct {
-	recipients []age.Recipient
-	names      []string
-}
-
-// None reports whether there are no recipients.
-func (s Seal) None() bool { return len(s.recipients) == 0 }
-
-// Encrypt returns a writer that seals a stream for the recipients. The stream is whole only after Close.
-func (s Seal) Encrypt(w io.Writer) (io.WriteCloser, error) { return age.Encrypt(w, s.recipients...) }
-
 // SealFor builds a Seal from age recipients ("age1...") and a file with one per
 // line, or from the passphrase on a file's first line. age cannot combine a
 // passphrase with recipients. Empty file names are ignored.
@@ -69,7 +56,7 @@ func SealFor(recipients []string, recipientsFile, passphraseFile string) (Seal, 
 	if err != nil {
 		return Seal{}, err
 	}
-	return Seal{recipients: []age.Recipient{r}, names: []string{"passphrase"}}, nil
+	return Seal{recipients: []age.Recipient{r}, names: []string{sealedForPassphrase}}, nil
 }
 
 // add parses recipients, one per line.
@@ -83,7 +70,9 @@ func (s *Seal) add(text string) error {
 		if !ok {
 			return fmt.Errorf("a recipient of the kind %T has no name", r)
 		}
-		s.recipients, s.names = append(s.recipients, r), append(s.names, name.String())
+		if name.String() != ExampleRecipient {
+			s.recipients, s.names = append(s.recipients, r), append(s.names, name.String())
+		}
 	}
 	return nil
 }
@@ -161,7 +150,7 @@ func LoadIdentities(identityFile, passphraseFile string) ([]age.Identity, error)
 	return all, nil
 }
 
-// WriteKeys adds the key files to the draft as an archive, encrypted in memory.
+// WriteKeys adds the key files to the draft as an archive, encrypted in memory, and with them the Seal's identity.
 // Entries use their host paths without the leading slash.
 func (d *Draft) WriteKeys(files []templates.File, s Seal) (Keys, error) {
 	out, err := d.Create(KeysFile)
@@ -169,6 +158,9 @@ func (d *Draft) WriteKeys(files []templates.File, s Seal) (Keys, error) {
 		return Keys{}, err
 	}
 	defer out.Close()
+	if !s.identity.None() {
+		files = append(slices.Clone(files), s.identity.File())
+	}
 	sum := sha256.New()
 	size := counter{}
 	err = seal(io.MultiWriter(out, sum, &size), files, s, d.Time)
@@ -181,7 +173,7 @@ func (d *Draft) WriteKeys(files []templates.File, s Seal) (Keys, error) {
 	if err := out.Sync(); err != nil {
 		return Keys{}, err
 	}
-	return Keys{Bytes: size.n, SHA256: hex.EncodeToString(sum.Sum(nil)), SealedFor: s.names}, out.Keep()
+	return Keys{Bytes: size.n, SHA256: hex.EncodeToString(sum.Sum(nil)), SealedFor: s.sealedFor()}, out.Keep()
 }
 
 type counter struct{ n int64 }

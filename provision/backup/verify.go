@@ -246,11 +246,11 @@ func (r *Report) checkArchive(file string, m Manifest, by []age.Identity) {
 	case len(by) == 0:
 		return
 	}
-	if _, err := ReadKeys(file, by, m.CASHA256, m.Time); err != nil {
+	_, err = ReadKeys(file, by, m.CASHA256, m.Time)
+	r.Opened = err == nil
+	if sealedForOthers := StaysSealed(err) && !Named(by); err != nil && !sealedForOthers {
 		r.damage(KeysUnusable, "%s: %v", KeysFile, err)
-		return
 	}
-	r.Opened = true
 }
 
 func sumOf(file string) (size int64, sum string, err error) {

@@ -251,17 +251,18 @@ func (d *drill) openKeys(context.Context) error {
 	if d.Encryption != nil {
 		return d.useEncryption(d.Encryption)
 	}
-	sealed := d.Backup.Manifest.Keys
-	if sealed == nil || len(d.Openers) == 0 {
-		why := "the backup holds no keys"
-		if sealed != nil {
-			why = "its keys were not opened; give --identity or --passphrase-file"
-		}
+	staySealed := func(why string) error {
 		d.sealed = true
 		d.Tell("resources encrypted at rest (Secrets) cannot be read: " + why)
 		return nil
 	}
+	if d.Backup.Manifest.Keys == nil {
+		return staySealed("the backup holds no keys")
+	}
 	files, err := backup.OpenKeys(filepath.Join(d.Backup.Path, backup.KeysFile), d.Openers)
+	if len(d.Openers) == 0 || backup.StaysSealed(err) && !backup.Named(d.Openers) {
+		return staySealed("its keys were not opened; give --identity or --passphrase-file")
+	}
 	if err != nil {
 		return fmt.Errorf("open the backup's keys: %w", err)
 	}

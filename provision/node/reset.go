@@ -16,7 +16,7 @@ import (
 	"github.com/ha-install/ha-install/templates"
 )
 
-// Reset removes Kubernetes and the timers from a node. It moves data and keys aside.
+// Reset removes Kubernetes, the timers and the identity from a node. It moves data and keys aside.
 func Reset(k *Kit, ih inventory.Host) phase.Phase {
 	return phase.Phase{
 		Name: "reset", Host: ih.Name,
@@ -26,6 +26,9 @@ func Reset(k *Kit, ih inventory.Host) phase.Phase {
 				return err
 			}
 			if err := RemoveRenewalTimer(ctx, h); err != nil {
+				return err
+			}
+			if err := removeIdentity(ctx, k, h); err != nil {
 				return err
 			}
 			if err := Clean(ctx, h); err != nil {

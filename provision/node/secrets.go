@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/ha-install/ha-install/inventory"
+	"github.com/ha-install/ha-install/provision/backup"
 	"github.com/ha-install/ha-install/provision/failure"
 	"github.com/ha-install/ha-install/provision/host"
 	"github.com/ha-install/ha-install/provision/hostfiles"
@@ -35,6 +36,8 @@ type Secrets struct {
 	Encryption []byte // the EncryptionConfiguration document
 	// Carried are an adopted cluster's own files. One of them may hold Encryption.
 	Carried []templates.File
+	// Identity is set only for the secrets of a backup. ShareIdentity puts it on the masters.
+	Identity backup.Identity
 	// generated is set if this run generated the CA set. A plan hides such content, because the
 	// next run would generate a different one.
 	generated bool

@@ -200,7 +200,7 @@ func (r *InPlace) otherKeyError(masters []string, why, keyFile string) error {
 		}
 		e.Run += ". This prints them" + where + ": " + advice.New("age --decrypt --identity KEY %s | tar -xO %s",
 			keys, strings.TrimPrefix(templates.EncryptionConfigPath, "/")).String()
-		if len(r.Openers)+len(r.Expected.Openers) == 0 {
+		if r.backupEncryption() == nil {
 			e.Run = "if ha-install has replaced that key, add --identity or --passphrase-file, so that it comes from the backup. Otherwise, " + e.Run
 		}
 	}

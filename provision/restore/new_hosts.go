@@ -75,13 +75,16 @@ func prepareNewHostsRestore(ctx context.Context, s *session.Session, o Options) 
 		return nil, missingKeysError(m)
 	}
 	keys, err := backup.ReadKeys(filepath.Join(r.Source.Dir, backup.KeysFile), o.Openers, m.CASHA256, time.Now())
+	if backup.StaysSealed(err) {
+		return nil, missingKeysError(m)
+	}
 	if err != nil {
 		return nil, err
 	}
 	if r.BackupSecrets, err = node.SecretsOfBackup(ctx, s.Cluster, keys.CA, keys.Encryption, keys.Carried); err != nil {
 		return nil, err
 	}
-	r.records = rotationIn(keys)
+	r.BackupSecrets.Identity, r.records = backup.IdentityIn(keys), rotationIn(keys)
 	if err := r.readOldCluster(ctx, keys.Encryption); err != nil {
 		return nil, err
 	}
@@ -151,7 +154,9 @@ func missingKeysError(m backup.Manifest) error {
 		Why:  "new hosts need the cluster's CA and the encryption key for its Secrets: no host has them",
 		Run:  "the same command with a way to decrypt " + backup.KeysFile + ": --identity FILE, or --passphrase-file FILE",
 	}
-	if m.Keys == nil {
+	if m.Keys != nil {
+		e.Why += ", and no identity on this machine opens the backup, which is sealed for " + snapshot.SealedFor(*m.Keys)
+	} else {
 		e.Why += ", and this backup was made without them"
 		e.Run = "use a backup that has keys (ha-install backup list INVENTORY); if there is none, ha-install apply INVENTORY creates a new cluster"
 	}

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/ha-install/ha-install/inventory"
+	"github.com/ha-install/ha-install/provision/backup"
 	"github.com/ha-install/ha-install/provision/host"
 	"github.com/ha-install/ha-install/provision/internal/gatekeeper"
 	"github.com/ha-install/ha-install/provision/internal/look"
@@ -21,6 +22,7 @@ func (s *Session) lookFor(ctx context.Context, job Job) {
 		_, _ = gatekeeper.ReadHost(ctx, q, ih.Role)
 		if ih.Role == inventory.RoleControlPlane {
 			_, _ = EtcdClientTLS(ctx, q)
+			q.Paths, q.Files = append(q.Paths, backup.IdentityPath), append(q.Files, backup.IdentityPath)
 		}
 		if job.Asks != nil {
 			job.Asks(ctx, ih, q)

@@ -101,6 +101,7 @@ func (w Workflow) Run(ctx context.Context, s *Session, approved *Plan, run *phas
 		if err := w.checkApproved(ctx, s, approved); err != nil {
 			return err
 		}
+		s.copyIdentity(ctx, run.Notify)
 		if job.Stages != nil {
 			err = run.Run(ctx, stages)
 		}

@@ -27,7 +27,7 @@ type CopyOptions struct {
 	To []inventory.BackupCopy
 	// Here is the cluster host that runs this program, if any. masters:// skips it.
 	Here string
-	// Seal has the recipients of what goes to S3 or SFTP.
+	// Seal has the recipients of what goes to S3 or SFTP. See SealedFor.
 	Seal backup.Seal
 }
 
@@ -209,7 +209,11 @@ func SendTo(ctx context.Context, e backup.Entry, places []CopyDestination, tell 
 
 // sendCopies copies a new backup. The backup is kept even if its copies fail.
 func sendCopies(ctx context.Context, s *session.Session, path string, o CopyOptions) error {
-	_, err := CopyBackup(ctx, s, path, o, func(c CopyResult) {
+	o, err := o.SealedFor(ctx, s, backup.Read(path).Manifest, phase.Teller(ctx))
+	if err != nil {
+		return err
+	}
+	_, err = CopyBackup(ctx, s, path, o, func(c CopyResult) {
 		phase.TellData(ctx, c.String(), phase.Data{"copy": c})
 	})
 	return err

@@ -154,19 +154,14 @@ func listMembers(v quorum.Verdict) []backup.Member {
 const NoKeysWarning = `warning: the backup holds no keys: neither the CA set nor the encryption-at-rest key
 you can restore it only while one of these masters still has its /etc/kubernetes; if all
 masters are lost, the cluster's certificates cannot be renewed and its Secrets cannot be read
-list age recipients in spec.backup.recipients, or give --recipient, --recipients-file or --passphrase-file,
-to include the keys, encrypted`
+the cluster has no identity for which to encrypt them; ha-install apply INVENTORY gives it one`
 
 // keys adds the CA set and the encryption-at-rest key to the backup, encrypted.
 func (b *job) keys(ctx context.Context) error {
 	b.manifest.KubernetesVersion = b.RunningVersion(ctx, b.manifest.From)
-	if b.options.Seal.None() {
-		phase.Tell(ctx, NoKeysWarning)
-		b.manifest.CASHA256 = b.CAFingerprint(ctx)
-		return nil
-	}
 	found, err := b.CommonSecrets(ctx)
-	if err != nil && ctx.Err() == nil && b.options.keysOptional {
+	optional := b.options.keysOptional || !b.options.Seal.Given() // a cluster with damaged keys needs its snapshot all the more
+	if err != nil && ctx.Err() == nil && optional {
 		phase.Tell(ctx, fmt.Sprintf("warning: the backup holds no keys, because reading them failed: %v", err))
 		b.manifest.CASHA256 = b.CAFingerprint(ctx)
 		return nil
@@ -175,7 +170,17 @@ func (b *job) keys(ctx context.Context) error {
 		return err
 	}
 	b.manifest.CASHA256 = found.CA.Fingerprint()
-	k, err := b.draft.WriteKeys(found.Archive(), b.options.Seal)
+	seal := b.options.Seal
+	if cluster, remote := b.Source.(overSSH); remote { // a master's own program has read its identity
+		if seal, err = SealWithIdentity(ctx, cluster.Session, seal, b.manifest.CASHA256, phase.Teller(ctx)); err != nil {
+			return err
+		}
+	}
+	if seal.None() {
+		phase.Tell(ctx, NoKeysWarning)
+		return nil
+	}
+	k, err := b.draft.WriteKeys(found.Archive(), seal)
 	if err == nil {
 		b.manifest.Keys = &k
 	}

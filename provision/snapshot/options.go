@@ -10,7 +10,7 @@ import (
 // Options set where a backup is stored and who can decrypt its keys.
 type Options struct {
 	Directory string      // local; holds one subdirectory per cluster
-	Seal      backup.Seal // if empty, the backup omits the keys
+	Seal      backup.Seal // who can open the keys, beside the cluster's identity
 	// keysOptional omits the keys instead of failing when they cannot be read.
 	keysOptional bool
 	Copies       CopyOptions // where to send copies

@@ -35,9 +35,15 @@ func (b Result) String() string {
 	if m.Keys == nil {
 		return text + "\nkeys      none"
 	}
-	recipients := longKey.ReplaceAllString(strings.Join(m.Keys.SealedFor, ", "), "$1...")
-	return text + "\nkeys      the CA set and the encryption-at-rest key, encrypted for " + recipients
+	return text + "\nkeys      the CA set and the encryption-at-rest key, encrypted for " + identityName.ReplaceAllString(SealedFor(*m.Keys), "the cluster's identity")
 }
+
+// SealedFor lists who can open a backup's keys.
+func SealedFor(k backup.Keys) string {
+	return longKey.ReplaceAllString(strings.Join(k.SealedFor, ", "), "$1...")
+}
+
+var identityName = regexp.MustCompile(backup.SealedForIdentity + `\w+`)
 
 // longKey is a post-quantum recipient, whose 2,000 characters would fill the screen.
 var longKey = regexp.MustCompile(`(age1pq1\w{24})\w+`)

@@ -28,6 +28,7 @@ func Take(ctx context.Context, s *session.Session, o Options, run *phase.Runner)
 	steps := b.steps(b.resumeOrSnapshot)
 	if len(o.Copies.To) > 0 {
 		steps = append(steps, phase.Phase{Name: "copies", Do: func(ctx context.Context) error {
+			o.Copies.Seal = o.Seal
 			return sendCopies(ctx, s, b.result.Path, o.Copies)
 		}})
 	}

@@ -70,6 +70,8 @@ type Lab struct {
 // cache (~/.cache/ha-install). HA_INSTALL_LAB_PROVIDER sets the provider (lxc), and
 // HA_INSTALL_LAB_DISTRIBUTION the hosts' release (this machine's). HA_INSTALL_LAB_BOOT_LIMIT
 // sets the boot timeout (1m, or 5m for virtual machines; emulated ones need more).
+//
+// Programs that this process starts keep their clusters' identities in the state directory, not in the user's.
 func Open() (*Lab, error) {
 	root, err := repositoryRoot()
 	if err != nil {
@@ -95,6 +97,9 @@ func Open() (*Lab, error) {
 	}
 	if strings.ContainsAny(l.Dir, " \t'\"") {
 		return nil, fmt.Errorf("lab: %q: lxc's hooks cannot take a path with blanks or quotes; set HA_INSTALL_LAB_DIR", l.Dir)
+	}
+	if err := os.Setenv("HA_INSTALL_IDENTITIES", filepath.Join(l.Dir, "identities")); err != nil {
+		return nil, fmt.Errorf("lab: %w", err)
 	}
 	raw, err := os.ReadFile(l.source("hosts.yaml"))
 	if err != nil {

@@ -39,6 +39,8 @@ type Operator struct {
 	Wrong []string
 	// Transcript has every command and event, and how each ended.
 	Transcript []string
+	// Identities is the directory in which the operator's machine keeps the identities of clusters.
+	Identities string
 
 	t       *testing.T
 	sites   *Sites
@@ -77,7 +79,7 @@ func (s *Sites) Start(t *testing.T, l Layout, f func(*testing.T, *Operator)) {
 	start, c := s.installed(t, l), scenario.WithoutCA(l.inventory())
 	fakeclock.Run(t, func(t *testing.T) {
 		o := &Operator{t: t, sites: s, tally: &Tally{}, number: s.operators.Add(1), all: everyHost(c), spare: l.Masters + 1}
-		o.books = newBooks()
+		o.books, o.Identities = newBooks(), t.TempDir()
 		o.World = start.SlowWorld(t, o.all)
 		o.World.FollowEndpoints()
 		o.World.KeepSnapshots()

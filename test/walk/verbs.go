@@ -21,6 +21,7 @@ import (
 	"github.com/ha-install/ha-install/cmd/cli"
 	"github.com/ha-install/ha-install/cmd/exitcode"
 	"github.com/ha-install/ha-install/inventory"
+	"github.com/ha-install/ha-install/provision/backup"
 	"github.com/ha-install/ha-install/provision/phase"
 	"github.com/ha-install/ha-install/test/scenario"
 )
@@ -159,7 +160,7 @@ func (o *Operator) invoke(ctx context.Context, args []string, event func(phase.E
 	root.SetIn(term)
 	root.SetOut(writerFunc(term.stdout))
 	root.SetErr(writerFunc(term.stderr))
-	err := root.ExecuteContext(cli.WithDial(ctx, o.World.Dial))
+	err := root.ExecuteContext(backup.WithKeychain(cli.WithDial(ctx, o.World.Dial), backup.KeychainIn(o.Identities)))
 	o.Said, o.ExitCode = term.text(), exitcode.OK
 	if err != nil {
 		o.ExitCode = exitcode.OfRun(ctx, err)
