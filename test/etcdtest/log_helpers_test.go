@@ -7,10 +7,12 @@ import (
 	"math/rand/v2"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 	"time"
 
+	"filippo.io/age"
 	clientv3 "go.etcd.io/etcd/client/v3"
 
 	"github.com/ha-install/ha-install/inventory"
@@ -23,6 +25,9 @@ import (
 
 // segmentInterval is a fiftieth of a real master's, and so are all times of the recorder.
 const segmentInterval = 100 * time.Millisecond
+
+// logIdentity opens what the recorders send.
+var logIdentity, _ = age.GenerateHybridIdentity() // it fails only without randomness
 
 // recorders runs the masters' recorders.
 type recorders struct {
@@ -45,6 +50,7 @@ func (r *recorders) start(names ...string) {
 		ctx, cancel := context.WithCancel(bg)
 		ended := make(chan struct{})
 		turn := r.of[name]
+		turn.Config.Recipients = append(slices.Clone(turn.Config.Recipients), logIdentity.Recipient().String())
 		go func() {
 			defer close(ended)
 			turn.Record(ctx, segmentInterval, func(text string) {
@@ -118,11 +124,11 @@ func (r *recorders) files() map[string][]byte {
 
 // logFiles leaves out the logs that were moved aside.
 func logFiles(t *testing.T, dir string) []string {
-	files, err := filepath.Glob(filepath.Join(dir, "prod", "log", "*-", "*", "*.log"))
+	files, err := filepath.Glob(filepath.Join(dir, "prod", "log", "*-", "*", "*.log*"))
 	if err != nil {
 		t.Fatal(err)
 	}
-	return files
+	return slices.DeleteFunc(files, func(file string) bool { return strings.HasSuffix(file, ".part") })
 }
 
 func putFiles(t *testing.T, dir string, files map[string][]byte) {
@@ -142,7 +148,10 @@ func openLog(t *testing.T, dir, from string, told *[]string) *snapshot.Log {
 	t.Helper()
 	s := &session.Session{Cluster: &inventory.Cluster{}}
 	s.Cluster.Metadata.Name = "prod"
-	l, err := snapshot.OpenLog(bg, s, snapshot.LogOptions{Directory: dir, From: from, Tell: func(text string) { *told = append(*told, text) }})
+	l, err := snapshot.OpenLog(bg, s, snapshot.LogOptions{
+		Directory: dir, From: from, Expected: backup.Expected{Openers: []age.Identity{logIdentity}},
+		Tell: func(text string) { *told = append(*told, text) },
+	})
 	if err != nil {
 		t.Fatal(err)
 	}

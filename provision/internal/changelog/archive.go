@@ -37,11 +37,12 @@ type Archive struct {
 type stored struct {
 	File
 	at     *Source
-	cached string // its verified copy
+	cached string // its verified plain copy
 	bad    bool   // it was reported, and is left out
+	locked bool   // no identity opens it
 }
 
-// NewArchive downloads into the directory cache. tell gets a warning for each file that is left out.
+// NewArchive downloads into the directory cache, and opens sealed files with openers. tell gets a warning for each file that is left out.
 func NewArchive(cluster, cache string, openers []age.Identity, tell func(string)) *Archive {
 	return &Archive{cluster: cluster, cache: cache, openers: openers, tell: tell}
 }
@@ -104,7 +105,7 @@ func (a *Archive) fetch(ctx context.Context, files []*stored) (intact bool, err 
 	group.SetLimit(downloads)
 	var down sync.Map // by *Source, so that not every file waits for the same timeout
 	for i, f := range files {
-		if f.cached != "" {
+		if f.cached != "" || f.locked {
 			continue
 		}
 		a.saved++
@@ -113,10 +114,8 @@ func (a *Archive) fetch(ctx context.Context, files []*stored) (intact bool, err 
 			if _, is := down.Load(f.at); is {
 				return nil
 			}
-			data, err := f.at.ReadFile(inner, f.Path)
-			if err == nil {
-				_, err = f.segments(data)
-			} else if !errors.Is(err, fs.ErrNotExist) {
+			data, err := a.download(inner, f)
+			if err != nil && !errors.Is(err, fs.ErrNotExist) && !errors.Is(err, errDamaged) && !errors.Is(err, errLocked) {
 				down.Store(f.at, true)
 			}
 			if failed[i] = err; err != nil {
@@ -133,12 +132,35 @@ func (a *Archive) fetch(ctx context.Context, files []*stored) (intact bool, err 
 	return errors.Join(failed...) == nil, nil
 }
 
+// download returns the plain and verified contents of a file.
+func (a *Archive) download(ctx context.Context, f *stored) ([]byte, error) {
+	if f.Cut {
+		return nil, f.cutError()
+	}
+	if f.Sealed() && len(a.openers) == 0 {
+		return nil, errLocked
+	}
+	data, err := f.at.ReadFile(ctx, f.Path)
+	if err != nil {
+		return nil, err
+	}
+	if data, err = f.open(data, a.openers); err != nil {
+		return nil, err
+	}
+	_, err = f.segments(data)
+	return data, err
+}
+
 // handle leaves out the files that failed. A master joins its files, so one that is gone has a successor.
 func (a *Archive) handle(ctx context.Context, files []*stored, failed []error) {
 	listed := map[*Source]bool{}
 	for i, f := range files {
 		err := failed[i]
 		if err == nil || f.bad {
+			continue
+		}
+		if errors.Is(err, errLocked) {
+			f.locked = true
 			continue
 		}
 		if errors.Is(err, errDamaged) {

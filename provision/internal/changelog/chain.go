@@ -58,7 +58,8 @@ func spanOf(base backup.Entry) span {
 	}}
 }
 
-// Follow returns the chain from a verified backup towards a revision. It ends earlier if the log does.
+// Follow returns the chain from a verified backup towards a revision. It ends earlier if the log does, and
+// returns a *failure.ConflictError if the log goes on only in a file that no identity opens.
 func (a *Archive) Follow(ctx context.Context, base backup.Entry, to int64) (Chain, error) {
 	return a.follow(ctx, spanOf(base), to, func(f File) bool { return f.Follows(base.Manifest) })
 }
@@ -73,13 +74,17 @@ func (a *Archive) follow(ctx context.Context, start span, to int64, wanted func(
 	c := Chain{After: start.last}
 	for sound := false; !sound; {
 		var err error
-		c.files, c.Last = cover(a.usable(wanted), c.After, to)
+		c.files, c.Last = cover(slices.DeleteFunc(a.usable(wanted), isLocked), c.After, to)
 		if sound, err = a.fetch(ctx, c.files); sound {
 			sound, err = a.checkLinks(ctx, start, c.files)
 		}
 		if err != nil {
 			return c, err
 		}
+	}
+	further, _ := cover(a.usable(func(f File) bool { return wanted(f) && !f.Cut }), c.Last, to)
+	if len(further) > 0 { // only a locked file was passed over
+		return c, a.lockedError(further[0])
 	}
 	for _, f := range a.files {
 		if c.Last < to && f.Last > c.Last && wanted(f.File) && (c.Beyond == nil || f.Last > c.Beyond.Last) {
@@ -95,6 +100,8 @@ func (a *Archive) follow(ctx context.Context, start span, to int64, wanted func(
 	})
 	return c, err
 }
+
+func isLocked(f *stored) bool { return f.locked }
 
 // cover returns the fewest of the sorted files that lead from after towards to, and the revision that they reach.
 func cover(files []*stored, after, to int64) (chosen []*stored, last int64) {
@@ -221,7 +228,7 @@ func (a *Archive) At(ctx context.Context, h History, t time.Time) (best Instant,
 			return best, false, err
 		}
 	}
-	for _, f := range files {
+	for _, f := range slices.DeleteFunc(slices.Clone(files), isLocked) {
 		var found *Instant
 		err := f.visit(f.First, f.Last, func(_ header, r Revision) error {
 			if found == nil && r.Seen.After(t) {
@@ -239,7 +246,15 @@ func (a *Archive) At(ctx context.Context, h History, t time.Time) (best Instant,
 			best, ok = *found, true
 		}
 	}
+	if i := slices.IndexFunc(files, isLocked); !ok && i >= 0 && a.mayBeginBy(h, t) {
+		return best, false, a.lockedError(files[i])
+	}
 	return best, ok, nil
+}
+
+// mayBeginBy reports whether a history may have begun by a time. A name tells only when its file ends.
+func (a *Archive) mayBeginBy(h History, t time.Time) bool {
+	return slices.ContainsFunc(a.files, func(f *stored) bool { return f.History == h && f.Time.Sub(t) <= joinIntervals*defaultInterval })
 }
 
 func (i Instant) better(than Instant) bool {

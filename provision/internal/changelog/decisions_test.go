@@ -32,7 +32,7 @@ func TestALogIsPrunedOnlyWithItsBase(t *testing.T) {
 		{"a later install repeats its revisions", bases{base(0xa, 50, 1)}, true},
 		{"it repeats the revisions of an earlier install", bases{base(0xa, 900, -1)}, false},
 	} {
-		if got := newFile("prod", ours, 100, 200, t0).obsolete(row.bases); got != row.obsolete {
+		if got := newFile("prod", ours, 100, 200, t0, 1).obsolete(row.bases); got != row.obsolete {
 			t.Errorf("%s: obsolete is %t", row.name, got)
 		}
 	}
@@ -59,7 +59,7 @@ func TestWhenTheLogNeedsABase(t *testing.T) {
 
 func TestWhatADestinationContains(t *testing.T) {
 	file := func(first, last int64, age time.Duration) File {
-		return newFile("prod", ours, first, last, t0.Add(-age))
+		return newFile("prod", ours, first, last, t0.Add(-age), 1)
 	}
 	for _, row := range []struct {
 		name  string
@@ -82,7 +82,7 @@ func recorderIn(t *testing.T) *Recorder {
 	dir := t.TempDir()
 	return &Recorder{
 		Cluster: "prod", Directory: Directory(dir), StateFile: filepath.Join(dir, "state"), Interval: defaultInterval,
-		Tell: func(text string) { t.Log(text) }, state: State{History: ours},
+		Tell: func(text string) { t.Log(text) }, state: State{History: ours}, Seal: sealFor(identity),
 	}
 }
 
@@ -92,7 +92,7 @@ func TestJoiningKeepsEveryRevisionAndEveryGap(t *testing.T) {
 	var damaged File
 	for i, next := 0, int64(groupSize-20); i < 12; i++ {
 		f, data, revisions := randomFile(t, random, next)
-		f, next = newFile("prod", ours, f.First, f.Last, t0.AddDate(-9, 0, 0)), f.Last+1
+		f, next = newFile("prod", ours, f.First, f.Last, t0.AddDate(-9, 0, 0), f.Size), f.Last+1
 		if i == 5 {
 			damaged, data, revisions = f, data[1:], nil
 		}

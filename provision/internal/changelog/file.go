@@ -50,7 +50,8 @@ type Location interface {
 }
 
 // File is one or more consecutive segments, which never change. Its path is
-// CLUSTER/log/HISTORY/GROUP/FIRST-LAST-TIME.log.
+// CLUSTER/log/HISTORY/GROUP/FIRST-LAST-TIME-BYTES.log, or ends in BYTES-SUM.log.age if it is sealed.
+// Earlier releases wrote FIRST-LAST-TIME.log.
 type File struct {
 	Path        string
 	History     History
@@ -68,15 +69,21 @@ const (
 	groupSize = 100_000
 )
 
-var fileName = regexp.MustCompile(`^(\d{12,18})-(\d{12,18})-(\d{8}T\d{6}\.\d{3}Z)\.log$`)
+var fileName = regexp.MustCompile(`^(\d{12,18})-(\d{12,18})-(\d{8}T\d{6}\.\d{3}Z)(?:\.log|-(\d{1,18})(?:\.log|-[0-9a-f]{16}\.log\.age))$`)
 
 func historyDir(cluster string, h History) string { return path.Join(cluster, logDir, string(h)) }
 
-func newFile(cluster string, h History, first, last int64, at time.Time) File {
-	name := fmt.Sprintf("%012d/%012d-%012d-%s.log", last/groupSize*groupSize, first, last, at.UTC().Format(timeLayout))
-	return File{Path: path.Join(historyDir(cluster, h), name), History: h, First: first, Last: last, Time: at}
+func groupOf(revision int64) string { return fmt.Sprintf("%012d", revision/groupSize*groupSize) }
+
+func plainEnding(size int64) string { return fmt.Sprintf("-%d.log", size) }
+
+// newFile names a plain file of size bytes.
+func newFile(cluster string, h History, first, last int64, at time.Time, size int64) File {
+	name := fmt.Sprintf("%012d-%012d-%s", first, last, at.UTC().Format(timeLayout)) + plainEnding(size)
+	return File{Path: path.Join(historyDir(cluster, h), groupOf(last), name), History: h, First: first, Last: last, Time: at, Size: size}
 }
 
+// parseFile takes a file's path and size from a listing.
 func parseFile(h History, file string, size int64) (File, bool) {
 	parts := fileName.FindStringSubmatch(path.Base(file))
 	if parts == nil {
@@ -85,7 +92,8 @@ func parseFile(h History, file string, size int64) (File, bool) {
 	first, _ := strconv.ParseInt(parts[1], 10, 64) // 18 digits fit
 	last, _ := strconv.ParseInt(parts[2], 10, 64)
 	at, err := time.Parse(timeLayout, parts[3])
-	return File{Path: file, History: h, First: first, Last: last, Time: at, Size: size, Cut: size == 0}, err == nil && first <= last
+	cut := size == 0 || parts[4] != "" && parts[4] != strconv.FormatInt(size, 10)
+	return File{Path: file, History: h, First: first, Last: last, Time: at, Size: size, Cut: cut}, err == nil && first <= last
 }
 
 // List returns the files of all histories of a cluster.
@@ -141,6 +149,10 @@ func listDir(ctx context.Context, at Lister, dir string, h History, after int64)
 
 func byRevision(a, b File) int {
 	return cmp.Or(cmp.Compare(a.First, b.First), cmp.Compare(b.Last, a.Last), cmp.Compare(a.Path, b.Path))
+}
+
+func (f File) cutError() error {
+	return fmt.Errorf("%w: it has %d bytes, which is not the size that it was written with", errDamaged, f.Size)
 }
 
 // segments checks a file's contents against their checksums and its name. The name reveals a file that was cut

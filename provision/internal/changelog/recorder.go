@@ -171,7 +171,7 @@ func (r *Recorder) join(ctx context.Context, files []File, put func(File, []byte
 		if len(data) == 0 {
 			joined.First = f.First
 		}
-		joined, data = newFile(r.Cluster, f.History, joined.First, f.Last, f.Time), append(data, part...)
+		joined, data = newFile(r.Cluster, f.History, joined.First, f.Last, f.Time, int64(len(data)+len(part))), append(data, part...)
 	}
 	if len(data) == 0 {
 		return nil

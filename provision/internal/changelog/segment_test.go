@@ -43,7 +43,7 @@ func randomFile(t *testing.T, random *rand.Rand, first int64) (f File, data []by
 		data, all = append(data, encoded...), append(all, revisions...)
 	}
 	last := all[len(all)-1]
-	return newFile("prod", ours, first, last.Number, last.Seen), data, all
+	return newFile("prod", ours, first, last.Number, last.Seen, int64(len(data))), data, all
 }
 
 func parse(f File, data []byte) (all []Revision, _ error) {
@@ -62,7 +62,7 @@ func TestAFileReadsBackOrIsRefused(t *testing.T) {
 	for seed := range uint64(40) {
 		random := rand.New(rand.NewPCG(seed, 0))
 		f, data, want := randomFile(t, random, 1+random.Int64N(1e13))
-		if named, ok := parseFile(ours, f.Path, 1); !ok || named.Path != f.Path || named.First != f.First || named.Last != f.Last || !named.Time.Equal(f.Time) {
+		if named, ok := parseFile(ours, f.Path, f.Size); !ok || named != f {
 			t.Fatalf("seed %d: the name %s gives %+v", seed, f.Path, named)
 		}
 		if got, err := parse(f, data); err != nil || !reflect.DeepEqual(got, want) {

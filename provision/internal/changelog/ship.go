@@ -1,6 +1,7 @@
 package changelog
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"fmt"
@@ -151,6 +152,9 @@ func contains(files []File, f File) bool {
 		if other.First > next {
 			break
 		}
+		if other.Cut {
+			continue
+		}
 		if other.Last < f.Last {
 			next = max(next, other.Last+1)
 		} else if other.Time.After(f.Time.Add(-time.Minute)) {
@@ -160,8 +164,23 @@ func contains(files []File, f File) bool {
 	return false
 }
 
-// send uploads a file, and reads it back.
+var errNoSeal = errors.New("this master has no age recipient, and never sends its log unsealed; run ha-install apply INVENTORY")
+
+// send seals a file, uploads it, and reads it back.
 func (s *shipper) send(ctx context.Context, f File, data []byte) error {
+	if s.Seal == nil {
+		return errNoSeal
+	}
+	seal, err := s.Seal(ctx)
+	if err != nil {
+		return err
+	}
+	if seal.None() {
+		return errNoSeal
+	}
+	if f, data, err = f.seal(seal, data); err != nil {
+		return err
+	}
 	if err := s.remote.WriteFile(ctx, f.Path, data); err != nil {
 		return err
 	}
@@ -169,10 +188,9 @@ func (s *shipper) send(ctx context.Context, f File, data []byte) error {
 	if err != nil {
 		return err
 	}
-	// Another master may have sent the same revisions under this name meanwhile, with its own times in them.
-	if _, err := f.segments(back); err != nil {
+	if !bytes.Equal(back, data) {
 		_ = s.remote.RemoveFile(ctx, f.Path) // if it stays, readers find the damage
-		return fmt.Errorf("%s: %s differs from the original when read back: %w", s.to.Name, f.Path, err)
+		return fmt.Errorf("%s: %s differs from the original when read back", s.to.Name, f.Path)
 	}
 	s.reached(f)
 	return nil

@@ -6,34 +6,33 @@ import (
 	"testing"
 )
 
-// overwritten is a destination at which each file ends up with other contents than were sent.
-type overwritten struct {
+// altering is a destination that gives a file back with other contents than were sent.
+type altering struct {
 	Remote
+	alter    func([]byte) []byte
 	contents []byte
 	removed  bool
 }
 
-func (*overwritten) WriteFile(context.Context, string, []byte) error    { return nil }
-func (o *overwritten) ReadFile(context.Context, string) ([]byte, error) { return o.contents, nil }
-func (o *overwritten) RemoveFile(context.Context, string) error         { o.removed = true; return nil }
+func (a *altering) WriteFile(_ context.Context, _ string, data []byte) error {
+	a.contents = append([]byte(nil), data...)
+	return nil
+}
+func (a *altering) ReadFile(context.Context, string) ([]byte, error) { return a.alter(a.contents), nil }
+func (a *altering) RemoveFile(context.Context, string) error         { a.removed = true; return nil }
 
 func TestOnlyADamagedCopyIsRemoved(t *testing.T) {
-	f, data, revisions := randomFile(t, rand.New(rand.NewPCG(1, 0)), 2)
-	revisions[0].Late = !revisions[0].Late
-	others, err := encodeSegment(header{History: ours}, revisions)
-	if err != nil {
-		t.Fatal(err)
-	}
+	f, data, _ := randomFile(t, rand.New(rand.NewPCG(1, 0)), 2)
 	for name, row := range map[string]struct {
-		contents []byte
-		damaged  bool
+		alter   func([]byte) []byte
+		damaged bool
 	}{
-		"as sent":          {data, false},
-		"another master's": {others, false},
-		"cut short":        {data[:len(data)-1], true},
-		"empty":            {nil, true},
+		"as sent":       {func(b []byte) []byte { return b }, false},
+		"a flipped bit": {func(b []byte) []byte { b[len(b)/2] ^= 1; return b }, true},
+		"cut short":     {func(b []byte) []byte { return b[:len(b)-1] }, true},
+		"empty":         {func([]byte) []byte { return nil }, true},
 	} {
-		there := &overwritten{contents: row.contents}
+		there := &altering{alter: row.alter}
 		s := &shipper{Recorder: recorderIn(t), remote: there}
 		s.state.Copies = make([]Copy, 1)
 		if err := s.send(t.Context(), f, data); (err != nil) != row.damaged || there.removed != row.damaged {

@@ -341,7 +341,7 @@ func (w *watch) save(ctx context.Context) error {
 	if err := w.makeSpace(ctx, int64(len(data))); err != nil {
 		return err
 	}
-	f := newFile(w.Cluster, w.history, w.pending[0].Number, w.last.Number, w.last.Seen)
+	f := newFile(w.Cluster, w.history, w.pending[0].Number, w.last.Number, w.last.Seen, int64(len(data)))
 	if err := w.Directory.WriteFile(ctx, f.Path, data); err != nil {
 		return err
 	}
