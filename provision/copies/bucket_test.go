@@ -32,7 +32,7 @@ func TestS3(t *testing.T) {
 	roundTrip(t, p, 20<<20)
 	t.Run("without a prefix", func(t *testing.T) {
 		p := opens(t, s3At(s, "s3://backups"))
-		if _, err := p.Send(bg, newBackup(t, t.TempDir(), aday, 0), backup.Seal{}); err != nil {
+		if _, err := p.Send(bg, newBackup(t, t.TempDir(), aday, 0), sealed); err != nil {
 			t.Fatal(err)
 		}
 		if found, err := p.List(bg, "prod"); err != nil || len(found) != 1 {
@@ -61,7 +61,7 @@ func TestS3(t *testing.T) {
 	})
 	t.Run("no such bucket", func(t *testing.T) {
 		p := opens(t, s3At(s, "s3://nobodys/x"))
-		if _, err := p.Send(bg, newBackup(t, t.TempDir(), aday, 0), backup.Seal{}); err == nil || !strings.Contains(err.Error(), "there is no bucket nobodys") {
+		if _, err := p.Send(bg, newBackup(t, t.TempDir(), aday, 0), sealed); err == nil || !strings.Contains(err.Error(), "there is no bucket nobodys") {
 			t.Errorf("%v", err)
 		}
 		if _, err := p.List(bg, "prod"); err == nil || !strings.Contains(err.Error(), "there is no bucket nobodys") {
@@ -73,7 +73,7 @@ func TestS3(t *testing.T) {
 		c.CredentialsFile = ""
 		t.Setenv("AWS_ACCESS_KEY_ID", s.AccessKey)
 		t.Setenv("AWS_SECRET_ACCESS_KEY", "hunter2hunter2")
-		_, err := opens(t, c).Send(bg, newBackup(t, t.TempDir(), aday, 0), backup.Seal{})
+		_, err := opens(t, c).Send(bg, newBackup(t, t.TempDir(), aday, 0), sealed)
 		if err == nil || !strings.Contains(err.Error(), "refuses the credentials of AWS_ACCESS_KEY_ID") || strings.Contains(err.Error(), "hunter2") {
 			t.Errorf("%v", err)
 		}
@@ -124,7 +124,7 @@ func TestS3(t *testing.T) {
 		p := opens(t, s3At(s, "s3://backups/cut"))
 		e := newBackup(t, t.TempDir(), aday, 20<<20)
 		s.DropAfter(5 << 20)
-		_, err := p.Send(bg, e, backup.Seal{})
+		_, err := p.Send(bg, e, sealed)
 		s.DropAfter(0)
 		if err == nil {
 			t.Fatal("the upload succeeded over a dropped connection")
@@ -133,11 +133,11 @@ func TestS3(t *testing.T) {
 		if found, err := p.List(bg, "prod"); err != nil || len(found) != 0 {
 			t.Errorf("%+v, %v", found, err)
 		}
-		if there, err := p.Send(bg, e, backup.Seal{}); err != nil || there {
+		if there, err := p.Send(bg, e, sealed); err != nil || there {
 			t.Errorf("again: %v, %v", there, err)
 		}
 		here := t.TempDir()
-		if r, err := p.Fetch(bg, "prod/"+backup.Name(aday), here, backup.Expected{}); err != nil || !r.Whole {
+		if r, err := p.Fetch(bg, "prod/"+backup.Name(aday), here, opened); err != nil || !r.Whole {
 			t.Errorf("%+v, %v", r, err)
 		}
 		if left, err := os.ReadDir(filepath.Join(here, "prod")); err != nil || len(left) != 1 {

@@ -1,21 +1,16 @@
 // Package copies keeps backups on SFTP servers, in S3-compatible storage or on cluster hosts.
-// Copies use the local layout, CLUSTER/NAME. A copy counts only after it has been read back.
+// Each copy is a directory CLUSTER/NAME, and counts only after it has been read back.
+// Outside the cluster its snapshot is compressed and sealed. Only fetching it needs an identity.
 package copies
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"io"
-	"io/fs"
-	"os"
-	"path"
-	"path/filepath"
-	"slices"
+	"net/url"
 	"strings"
 
 	"github.com/ha-install/ha-install/inventory"
-	"github.com/ha-install/ha-install/provision/backup"
 	"github.com/ha-install/ha-install/provision/host"
 	"github.com/ha-install/ha-install/provision/sshconn"
 	"github.com/ha-install/ha-install/provision/sshhost"
@@ -24,30 +19,30 @@ import (
 // files is a storage backend. Paths use slashes and are relative to the location.
 type files interface {
 	plainFiles
-	// list returns the subdirectories of dir, or none if dir is missing.
-	list(ctx context.Context, dir string) ([]string, error)
+	// backups returns the sizes of the files of a cluster's copies, by the backup's name and the file's.
+	backups(ctx context.Context, cluster string) (map[string]map[string]int64, error)
 	// open reads a file, or returns fs.ErrNotExist.
 	open(ctx context.Context, file string) (io.ReadCloser, error)
-	// send uploads the parts of a local backup into dir, and check reads each back.
-	// The copy appears atomically, by a rename or with its last part.
-	send(ctx context.Context, e backup.Entry, dir string, check func(part string, r io.Reader) error) error
-	// remove deletes the parts in dir, and dir when nothing else is in it.
-	remove(ctx context.Context, dir string, parts []string) error
+	// send uploads the parts in their order, and reads each back.
+	send(ctx context.Context, u upload) error
+	// remove deletes these files of a copy in their order, and its directory.
+	remove(ctx context.Context, dir string, names []string) error
 }
 
 // Place is a location that stores backup copies.
 type Place struct {
 	name    string // its URL, and its host where there are several
 	files   files
+	onHost  bool              // it is on a host of the cluster, so its snapshots stay plain
 	explain func(error) error // adds backend details to an error
-	end     func()
+	line    *line
 }
 
 // String returns the URL, plus the host name if the URL covers several hosts.
 func (p *Place) String() string { return p.name }
 
 // Close closes the connection.
-func (p *Place) Close() { p.end() }
+func (p *Place) Close() { p.line.hangUp() }
 
 // Open connects to an SFTP server, or creates an S3 client without sending a
 // request. Relative paths start at baseDir.
@@ -56,7 +51,6 @@ func Open(ctx context.Context, c inventory.BackupCopy, baseDir string) (*Place, 
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w", c.To, err)
 	}
-	p := &Place{name: c.To, explain: func(err error) error { return err }, end: func() {}}
 	switch at.Scheme {
 	case inventory.CopySFTP:
 		config, err := ServerConfig(ctx, c, baseDir)
@@ -65,13 +59,18 @@ func Open(ctx context.Context, c inventory.BackupCopy, baseDir string) (*Place, 
 		}
 		return OnServer(ctx, c, config)
 	case inventory.CopyS3:
-		if p.files, err = newBucket(c, at, baseDir); err != nil {
-			return nil, fmt.Errorf("%s: %w", c.To, err)
-		}
-	default:
-		return nil, fmt.Errorf("%s: %s:// needs an inventory to find its hosts", c.To, at.Scheme)
+		return InBucket(c, baseDir, nil)
 	}
-	return p, nil
+	return nil, fmt.Errorf("%s: %s:// needs an inventory to find its hosts", c.To, at.Scheme)
+}
+
+// InBucket creates an S3 client without sending a request. If proxy is nil, the environment's applies.
+func InBucket(c inventory.BackupCopy, baseDir string, proxy *url.URL) (*Place, error) {
+	b, err := newBucket(c, baseDir, proxy)
+	if err != nil {
+		return nil, fmt.Errorf("%s: %w", c.To, err)
+	}
+	return &Place{name: c.To, files: b, explain: b.transport.explain, line: b.line}, nil
 }
 
 // ServerConfig says how an SFTP server is reached from this machine.
@@ -92,11 +91,17 @@ func OnServer(ctx context.Context, c inventory.BackupCopy, config sshconn.Config
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w", c.To, err)
 	}
-	s, err := sshhost.DialFiles(ctx, config)
+	client, err := sshhost.DialFiles(ctx, config)
 	if err != nil {
 		return nil, err
 	}
-	return &Place{name: c.To, files: &server{s, at.Dir, c.To}, explain: s.Explain, end: func() { s.Close() }}, nil
+	s := newServer(client, at.Dir, c.To)
+	p := &Place{name: c.To, files: s, explain: s.Explain, line: s.line}
+	if err := s.line.promptly(ctx, 0, s.findHome); err != nil {
+		p.Close()
+		return nil, p.failed("open", err)
+	}
+	return p, nil
 }
 
 // OnHost opens a location on a cluster host.
@@ -106,59 +111,13 @@ func OnHost(ctx context.Context, c inventory.BackupCopy, h host.Host) (*Place, e
 		return nil, fmt.Errorf("%s: %w", c.To, err)
 	}
 	name := fmt.Sprintf("%s on %s", c.To, h.Name())
-	s, err := host.Files(ctx, h)
+	client, err := host.Files(ctx, h)
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w", name, err)
 	}
-	return &Place{name: name, files: &server{s, at.Dir, name}, explain: s.Explain, end: func() { s.Close() }}, nil
-}
-
-// Copy is a backup at a remote location.
-type Copy struct {
-	Place    *Place
-	Dir      string // CLUSTER/NAME, relative to the location
-	Manifest backup.Manifest
-	Err      error // why the manifest cannot be trusted; nil when it can
-}
-
-// Entry is the copy as backup.Decide takes it.
-func (c Copy) Entry() backup.Entry {
-	return backup.Entry{Path: c.Dir, Manifest: c.Manifest, Verified: c.Manifest.Time, Err: c.Err}
-}
-
-// read returns a copy and the raw bytes of its manifest.
-func (p *Place) read(ctx context.Context, dir string) (Copy, []byte, error) {
-	r, err := p.files.open(ctx, path.Join(dir, backup.ManifestFile))
-	if err != nil {
-		return Copy{}, nil, err
-	}
-	defer r.Close()
-	m, data, err := backup.ReadManifest(r, path.Base(dir))
-	return Copy{Place: p, Dir: dir, Manifest: m, Err: err}, data, nil
-}
-
-// List returns a cluster's copies, newest first. It skips directories without a
-// manifest: their upload is running or was interrupted.
-func (p *Place) List(ctx context.Context, cluster string) ([]Copy, error) {
-	names, err := p.files.list(ctx, cluster)
-	if err != nil {
-		return nil, p.failed("list", err)
-	}
-	slices.Sort(names)
-	var all []Copy
-	for _, name := range slices.Backward(names) {
-		if !backup.IsName(name) {
-			continue
-		}
-		switch c, _, err := p.read(ctx, path.Join(cluster, name)); {
-		case errors.Is(err, fs.ErrNotExist):
-		case err != nil:
-			return nil, p.failed("list", err)
-		default:
-			all = append(all, c)
-		}
-	}
-	return all, nil
+	s := newServer(client, at.Dir, name)
+	s.plain = true
+	return &Place{name: name, files: s, onHost: true, explain: s.Explain, line: s.line}, nil
 }
 
 // failed prefixes an error with the location, unless it already starts with it.
@@ -167,191 +126,4 @@ func (p *Place) failed(verb string, err error) error {
 		return err
 	}
 	return fmt.Errorf("%s: %s: %w", p.name, verb, p.explain(err))
-}
-
-// Check reads the whole copy and compares it with its manifest.
-func (c Copy) Check(ctx context.Context) error {
-	if c.Err != nil {
-		return c.Err
-	}
-	for _, part := range c.Manifest.Parts() {
-		if err := c.check(ctx, part); err != nil {
-			return c.Place.failed("read "+path.Join(c.Dir, part), err)
-		}
-	}
-	return nil
-}
-
-func (c Copy) check(ctx context.Context, part string) error {
-	r, err := c.Place.files.open(ctx, path.Join(c.Dir, part))
-	if errors.Is(err, fs.ErrNotExist) {
-		return &damageError{err}
-	}
-	if err != nil {
-		return err
-	}
-	defer r.Close()
-	w := &errorTrackingReader{r: r}
-	err = c.Manifest.Check(ctx, part, w)
-	if err != nil && w.err == nil && ctx.Err() == nil {
-		err = &damageError{err}
-	}
-	return err
-}
-
-// errorTrackingReader is a reader that records read errors.
-type errorTrackingReader struct {
-	r   io.Reader
-	err error
-}
-
-func (w *errorTrackingReader) Read(p []byte) (int, error) {
-	n, err := w.r.Read(p)
-	if err != nil && !errors.Is(err, io.EOF) {
-		w.err = err
-	}
-	return n, err
-}
-
-// ErrNameTaken means that a location has a different backup from the same second.
-var ErrNameTaken = errors.New("holds another backup; nothing was overwritten")
-
-// errOvertaken means that a backend found the copy's name in use, though Send had seen no copy.
-var errOvertaken = errors.New("its directory exists already")
-
-// Send uploads an intact local backup and reads it back. If the copy already
-// exists, Send only verifies it and returns true.
-func (p *Place) Send(ctx context.Context, e backup.Entry, _ backup.Seal) (there bool, err error) {
-	m := e.Manifest
-	dir := path.Join(m.Cluster, e.Name())
-	if there, err := p.checkExisting(ctx, dir, m); there || err != nil {
-		return there, err
-	}
-	err = p.files.send(ctx, e, dir, func(part string, r io.Reader) error {
-		if err := m.Check(ctx, part, r); err != nil {
-			return fmt.Errorf("%s differs from the original when read back: %w", part, err)
-		}
-		return nil
-	})
-	if errors.Is(err, errOvertaken) {
-		if there, err := p.checkExisting(ctx, dir, m); there || err != nil {
-			return there, err
-		}
-	}
-	if err != nil {
-		return false, p.failed("send", err)
-	}
-	return false, nil
-}
-
-// checkExisting reports whether dir holds that backup. A damaged copy or another backup is an error.
-func (p *Place) checkExisting(ctx context.Context, dir string, m backup.Manifest) (there bool, err error) {
-	switch c, _, err := p.read(ctx, dir); {
-	case err == nil && c.Err == nil && c.Manifest.Digest != m.Digest:
-		return false, p.failed("send", fmt.Errorf("%s %w", dir, ErrNameTaken))
-	case err == nil:
-		if err := c.Check(ctx); err != nil {
-			return true, fmt.Errorf("%w\nthe existing copy is damaged and was kept; remove %s there to have it sent again", p.failed("send", err), dir)
-		}
-		return true, nil
-	case !errors.Is(err, fs.ErrNotExist):
-		return false, p.failed("send", err)
-	}
-	return false, nil
-}
-
-// Remove deletes the copy.
-func (c Copy) Remove(ctx context.Context) error {
-	if c.Err != nil {
-		return c.Place.failed("remove", c.Err)
-	}
-	if err := c.Place.files.remove(ctx, c.Dir, c.Manifest.Parts()); err != nil {
-		return c.Place.failed("remove", err)
-	}
-	return nil
-}
-
-// Fetch downloads a copy into the cluster's store under directory. It appears
-// there once it passes verification. An existing local backup is only verified.
-// Damage is reported as a *backup.DamagedError.
-func (p *Place) Fetch(ctx context.Context, dir, directory string, want backup.Expected) (backup.Report, error) {
-	c, data, err := p.read(ctx, dir)
-	if err == nil {
-		err = c.Err
-	}
-	if is := path.Dir(dir); err == nil && c.Manifest.Cluster != is { // the cluster name becomes part of a local path
-		err = fmt.Errorf("its manifest names cluster %q, but it is stored under %s", c.Manifest.Cluster, is)
-	}
-	if err != nil {
-		return backup.Report{}, p.failed("fetch "+dir, err)
-	}
-	store := backup.In(directory, c.Manifest.Cluster)
-	here := filepath.Join(store.Dir(), path.Base(dir))
-	if e := backup.Read(here); e.Err == nil && e.Manifest.Digest == c.Manifest.Digest {
-		r, err := backup.Verify(ctx, here, want)
-		if err == nil {
-			err = r.Err()
-		}
-		return r, err
-	}
-	if err := store.CheckSpace(c.Manifest.Bytes()); err != nil {
-		return backup.Report{}, err
-	}
-	d, err := store.Receive(c.Manifest)
-	if err != nil {
-		return backup.Report{}, err
-	}
-	defer d.Close()
-	for _, part := range c.Manifest.Parts() {
-		if part == backup.ManifestFile {
-			err = d.WritePartBytes(ctx, part, data)
-		} else {
-			err = p.downloadPart(ctx, d, path.Join(dir, part), c.Manifest.Size(part))
-		}
-		if err != nil {
-			return backup.Report{}, p.failed("fetch", err)
-		}
-	}
-	r, err := d.Accept(ctx, want)
-	if err == nil && !r.Whole {
-		r.Path = p.name + "/" + dir
-		err = r.Err()
-	}
-	return r, err
-}
-
-// downloadPart downloads at most size+1 bytes of a part. The extra byte reveals an
-// oversized file, and free space was checked only for size.
-func (p *Place) downloadPart(ctx context.Context, d *backup.Draft, file string, size int64) error {
-	r, err := p.files.open(ctx, file)
-	if err != nil {
-		return err
-	}
-	defer r.Close()
-	return d.WritePart(ctx, path.Base(file), io.LimitReader(r, size+1))
-}
-
-// openPart opens a local part and returns its size.
-func openPart(from, part string) (*os.File, int64, error) {
-	f, err := os.Open(filepath.Join(from, part))
-	if err != nil {
-		return nil, 0, err
-	}
-	info, err := f.Stat()
-	if err != nil {
-		f.Close()
-		return nil, 0, err
-	}
-	return f, info.Size(), nil
-}
-
-// damageError means that a copy differs from its manifest.
-type damageError struct{ error }
-
-func (e *damageError) Unwrap() error { return e.error }
-
-// IsDamage reports whether a copy is damaged, as opposed to unreachable.
-func IsDamage(err error) bool {
-	var damage *damageError
-	return errors.As(err, &damage)
 }

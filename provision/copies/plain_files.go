@@ -5,16 +5,9 @@ import (
 	"context"
 	"crypto/rand"
 	"errors"
-	"fmt"
 	"io"
-	"io/fs"
-	"os"
 	"path"
-	"strings"
-
-	"github.com/minio/minio-go/v7"
-
-	"github.com/ha-install/ha-install/provision/backup"
+	"time"
 )
 
 // plainFiles is a backend's access to single files, in which the log of changes is kept.
@@ -27,32 +20,53 @@ type plainFiles interface {
 // maxPlainBytes bounds the memory for one file.
 const maxPlainBytes = 1 << 30
 
+// slowestUpload is the rate, in bytes a second, below which an upload from memory counts as unanswered.
+const slowestUpload = 16 << 10
+
 // ListSizes returns the files and directories in dir with their sizes, or none if dir is missing.
 func (p *Place) ListSizes(ctx context.Context, dir string) (map[string]int64, error) {
-	sizes, err := p.files.sizes(ctx, dir)
+	sizes, err := p.sizes(ctx, dir)
 	if err != nil {
 		return nil, p.failed("list "+dir, err)
 	}
 	return sizes, nil
 }
 
+func (p *Place) sizes(ctx context.Context, dir string) (sizes map[string]int64, err error) {
+	err = p.line.promptly(ctx, 0, func(ctx context.Context) (err error) {
+		sizes, err = p.files.sizes(ctx, dir)
+		return err
+	})
+	return sizes, err
+}
+
 // ReadFile downloads a file into memory.
 func (p *Place) ReadFile(ctx context.Context, file string) ([]byte, error) {
-	r, err := p.files.open(ctx, file)
-	if err != nil {
-		return nil, p.failed("read "+file, err)
-	}
-	defer r.Close()
-	data, err := io.ReadAll(io.LimitReader(&counted{ctx: ctx, r: r}, maxPlainBytes))
+	data, err := p.readAtMost(ctx, file, maxPlainBytes)
 	if err != nil {
 		return nil, p.failed("read "+file, err)
 	}
 	return data, nil
 }
 
-// WriteFile creates a file atomically, as private as a backup. It may keep an existing file of that name.
+func (p *Place) readAtMost(ctx context.Context, file string, limit int64) (data []byte, err error) {
+	err = p.line.promptly(ctx, 0, func(ctx context.Context) error {
+		r, err := p.files.open(ctx, file)
+		if err != nil {
+			return err
+		}
+		defer r.Close()
+		data, err = io.ReadAll(io.LimitReader(p.line.reader(ctx, r), limit))
+		return err
+	})
+	return data, err
+}
+
+// WriteFile creates a file atomically, as private as a backup. It may keep an existing file of that name and size.
 func (p *Place) WriteFile(ctx context.Context, file string, data []byte) error {
-	if err := p.files.put(ctx, file, data); err != nil {
+	sending := time.Duration(len(data)/slowestUpload) * time.Second
+	err := p.line.promptly(ctx, sending, func(ctx context.Context) error { return p.files.put(ctx, file, data) })
+	if err != nil {
 		return p.failed("send "+file, err)
 	}
 	return nil
@@ -60,104 +74,39 @@ func (p *Place) WriteFile(ctx context.Context, file string, data []byte) error {
 
 // RemoveFile deletes a file, if it exists.
 func (p *Place) RemoveFile(ctx context.Context, file string) error {
-	if err := p.files.delete(ctx, file); err != nil {
+	err := p.line.promptly(ctx, 0, func(ctx context.Context) error { return p.files.delete(ctx, file) })
+	if err != nil {
 		return p.failed("remove "+file, err)
 	}
 	return nil
 }
 
-// Backups is List for callers that need only the manifests.
-func (p *Place) Backups(ctx context.Context, cluster string) (all []backup.Entry, _ error) {
-	found, err := p.List(ctx, cluster)
-	for _, c := range found {
-		all = append(all, c.Entry())
-	}
-	return all, err
-}
-
-func (b *bucket) sizes(ctx context.Context, dir string) (map[string]int64, error) {
-	sizes := map[string]int64{}
-	at := b.key(dir) + "/"
-	for o := range b.client.ListObjectsIter(ctx, b.name, minio.ListObjectsOptions{Prefix: at}) {
-		if o.Err != nil {
-			return nil, b.explain(o.Err)
-		}
-		if name := strings.Trim(strings.TrimPrefix(o.Key, at), "/"); name != "" {
-			sizes[name] = o.Size
-		}
-	}
-	return sizes, ctx.Err()
-}
-
-func (b *bucket) put(ctx context.Context, file string, data []byte) error {
-	how := minio.PutObjectOptions{ContentType: "application/octet-stream", SendContentMd5: true, DisableMultipart: true}
-	_, err := b.client.PutObject(ctx, b.name, b.key(file), bytes.NewReader(data), int64(len(data)), how)
-	return b.explain(err)
-}
-
-func (b *bucket) delete(ctx context.Context, file string) error {
-	return b.explain(b.client.RemoveObject(ctx, b.name, b.key(file), minio.RemoveObjectOptions{}))
-}
-
-func (s *server) sizes(ctx context.Context, dir string) (map[string]int64, error) {
-	sizes := map[string]int64{}
-	found, err := s.ReadDirContext(ctx, s.at(dir))
-	if errors.Is(err, fs.ErrNotExist) {
-		return nil, nil
-	}
-	for _, info := range found {
-		sizes[info.Name()] = info.Size()
-	}
-	return sizes, err
-}
-
-// serverReserve is the space that single files leave free, so that they never fill a server's disk.
-const serverReserve = 256 << 20
-
-func (s *server) put(_ context.Context, file string, data []byte) error {
-	dir := path.Dir(file)
-	if err := s.MkdirAll(s.at(dir)); err != nil {
-		return fmt.Errorf("make %s: %w", s.at(dir), err)
-	}
-	if err := s.Chmod(s.at(dir), 0o700); err != nil {
+// Probe writes, reads, lists and deletes a small file among a cluster's copies, to prove that all four work.
+func (p *Place) Probe(ctx context.Context, cluster string) error {
+	text := []byte(rand.Text())
+	// The directory is not the cluster's own, because an SFTP server loses an empty one with its last file.
+	file := path.Join(cluster, ".probe-"+string(text), "probe")
+	if err := p.WriteFile(ctx, file, text); err != nil {
 		return err
 	}
-	if err := s.noSpaceError(dir, int64(len(data))+serverReserve); err != nil {
+	err := p.readProbe(ctx, file, text)
+	if errors.Is(err, errSilent) {
 		return err
 	}
-	draft := s.at(path.Join(dir, "."+rand.Text()+partSuffix)) // another master may send the same file
-	err := s.create(draft, data)
-	if err == nil {
-		err = s.Rename(draft, s.at(file))
-	}
-	if err == nil {
-		return nil
-	}
-	_ = s.Client.Remove(draft) // it may not exist
-	if _, missing := s.Stat(s.at(file)); missing == nil {
-		return nil
-	}
-	return err
+	return errors.Join(err, p.RemoveFile(ctx, file))
 }
 
-func (s *server) create(name string, data []byte) error {
-	f, err := s.OpenFile(name, os.O_WRONLY|os.O_CREATE|os.O_EXCL)
+func (p *Place) readProbe(ctx context.Context, file string, want []byte) error {
+	got, err := p.ReadFile(ctx, file)
 	if err != nil {
 		return err
 	}
-	if err = f.Chmod(0o600); err == nil {
-		err = s.Fill(f, bytes.NewReader(data))
+	if !bytes.Equal(got, want) {
+		return p.failed("read "+file, errors.New("it differs from what was written"))
 	}
-	if _, syncs := s.HasExtension("fsync@openssh.com"); err == nil && syncs {
-		err = f.Sync()
+	sizes, err := p.ListSizes(ctx, path.Dir(file))
+	if err == nil && sizes[path.Base(file)] != int64(len(want)) {
+		return p.failed("list "+path.Dir(file), errors.New("the listing lacks a file that was just written"))
 	}
-	return errors.Join(err, f.Close())
-}
-
-func (s *server) delete(_ context.Context, file string) error {
-	if err := s.Client.Remove(s.at(file)); err != nil && !errors.Is(err, fs.ErrNotExist) {
-		return err
-	}
-	_ = s.RemoveDirectory(s.at(path.Dir(file))) // fails while it holds other files
-	return nil
+	return err
 }

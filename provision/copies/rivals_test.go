@@ -3,7 +3,6 @@ package copies
 import (
 	"context"
 	"errors"
-	"io"
 	"sync"
 	"testing"
 
@@ -20,14 +19,16 @@ type haltingFiles struct {
 	halt func()
 }
 
-func (h haltingFiles) send(ctx context.Context, e backup.Entry, dir string, check func(string, io.Reader) error) error {
-	return h.files.send(ctx, e, dir, func(part string, r io.Reader) error {
-		err := check(part, r)
-		if part == backup.SnapshotFile {
+func (h haltingFiles) send(ctx context.Context, u upload) error {
+	readBack := u.readBack
+	u.readBack = func(ctx context.Context, dir string, p part) error {
+		err := readBack(ctx, dir, p)
+		if p.name == u.parts[0].name {
 			h.halt()
 		}
 		return err
-	})
+	}
+	return h.files.send(ctx, u)
 }
 
 // sendSnapshot sends a backup as far as its snapshot. finish sends the rest.
@@ -36,7 +37,7 @@ func sendSnapshot(p Place, e backup.Entry) (finish func() error) {
 	arrive := sync.OnceFunc(func() { close(halted) })
 	p.files = haltingFiles{p.files, func() { arrive(); <-resume }}
 	go func() {
-		_, err := p.Send(bg, e, backup.Seal{})
+		_, err := p.Send(bg, e, sealed)
 		arrive()
 		ended <- err
 	}()
@@ -70,13 +71,13 @@ func TestALateUploadLeavesAFinishedCopyAlone(t *testing.T) {
 	storage := s3server.New(t, "backups")
 	p, dir := opens(t, s3At(storage, "s3://backups")), "prod/"+backup.Name(aday)
 	early, late := newBackup(t, t.TempDir(), aday, 0), newBackup(t, t.TempDir(), aday, 1<<20)
-	if _, err := p.Send(bg, early, backup.Seal{}); err != nil {
+	if _, err := p.Send(bg, early, sealed); err != nil {
 		t.Fatal(err)
 	}
-	if err := p.files.send(bg, late, dir, func(string, io.Reader) error { return nil }); !errors.Is(err, errOvertaken) {
+	if err := p.files.send(bg, p.newUpload(bg, late, sealed, Copy{Dir: dir})); !errors.Is(err, ErrNameTaken) {
 		t.Errorf("the late upload: %v", err)
 	}
-	if there, err := p.Send(bg, early, backup.Seal{}); !there || err != nil {
+	if there, err := p.Send(bg, early, sealed); !there || err != nil {
 		t.Errorf("the early copy: there %v, %v", there, err)
 	}
 	for o := range storage.Client.ListObjects(bg, "backups", minio.ListObjectsOptions{Prefix: "prod/."}) {

@@ -1,7 +1,9 @@
 package copies
 
 import (
+	"bytes"
 	"context"
+	"crypto/rand"
 	"errors"
 	"fmt"
 	"io"
@@ -9,12 +11,11 @@ import (
 	"os"
 	"path"
 	"slices"
-	"time"
-
-	"github.com/pkg/sftp"
+	"strings"
 
 	"github.com/ha-install/ha-install/provision/backup"
 	"github.com/ha-install/ha-install/provision/host"
+	"github.com/ha-install/ha-install/provision/internal/parallel"
 	"github.com/ha-install/ha-install/provision/sftpio"
 )
 
@@ -22,104 +23,85 @@ import (
 // directory and then renames it.
 type server struct {
 	*sftpio.FileServer
-	root string
-	name string // for errors
+	root  string
+	name  string // for errors
+	plain bool   // it gets data that is not sealed
+	line  *line
+}
+
+func newServer(client *sftpio.FileServer, root, name string) *server {
+	return &server{FileServer: client, root: root, name: name, line: newLine(func() { client.Close() })}
 }
 
 const partSuffix = ".part"
 
 func (s *server) at(name string) string { return path.Join(s.root, name) }
 
-func (s *server) list(ctx context.Context, dir string) ([]string, error) {
+// findHome moves a root of /~/dir below the user's home, where SFTP's relative paths start.
+// Earlier releases took the ~ for a directory's name, so copies that lie there stay in use.
+func (s *server) findHome(context.Context) error {
+	below, is := strings.CutPrefix(s.root+"/", "/~/")
+	if !is {
+		return nil
+	}
+	_, err := s.Stat(s.root)
+	if err != nil { // servers differ in how they refuse a path outside the home
+		s.root = path.Clean(below)
+	}
+	return nil
+}
+
+// readDir returns nothing if dir is missing.
+func (s *server) readDir(ctx context.Context, dir string) ([]fs.FileInfo, error) {
 	found, err := s.ReadDirContext(ctx, s.at(dir))
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil, nil
 	}
-	var names []string
+	s.line.heard()
+	return found, err
+}
+
+func (s *server) sizes(ctx context.Context, dir string) (map[string]int64, error) {
+	found, err := s.readDir(ctx, dir)
+	sizes := map[string]int64{}
 	for _, info := range found {
-		if info.IsDir() {
-			names = append(names, info.Name())
+		name := info.Name()
+		if info.Mode()&fs.ModeSymlink != 0 {
+			if info, _ = s.Stat(s.at(path.Join(dir, name))); info == nil { // it leads nowhere
+				continue
+			}
 		}
+		sizes[name] = info.Size()
 	}
-	return names, err
+	return sizes, err
+}
+
+func (s *server) backups(ctx context.Context, cluster string) (map[string]map[string]int64, error) {
+	found, err := s.readDir(ctx, cluster)
+	if err != nil {
+		return nil, err
+	}
+	found = slices.DeleteFunc(found, func(info fs.FileInfo) bool { return !info.IsDir() || !backup.IsName(info.Name()) })
+	sizes, err := parallel.Try(requestsAtOnce, found, func(info fs.FileInfo) (map[string]int64, error) {
+		return s.sizes(ctx, path.Join(cluster, info.Name()))
+	})
+	all := map[string]map[string]int64{}
+	for i, info := range found {
+		all[info.Name()] = sizes[i]
+	}
+	return all, err
 }
 
 func (s *server) open(_ context.Context, file string) (io.ReadCloser, error) {
 	return s.ReadAhead(s.at(file))
 }
 
-func (s *server) send(ctx context.Context, e backup.Entry, dir string, check func(string, io.Reader) error) error {
-	if err := s.MkdirAll(s.at(path.Dir(dir))); err != nil {
-		return fmt.Errorf("make %s: %w", s.at(path.Dir(dir)), err)
-	}
-	// The digest keeps the drafts of two backups from the same second apart.
-	draft := path.Join(path.Dir(dir), fmt.Sprintf(".%s.%.12s%s", path.Base(dir), e.Manifest.Digest, partSuffix))
-	if err := s.clear(draft); err != nil {
+// restrict sets a mode. Servers in front of object storage have no modes and refuse, which does sealed data no harm.
+func (s *server) restrict(name string, mode fs.FileMode) error {
+	if err := s.Chmod(s.at(name), mode); err != nil && s.plain {
 		return err
-	}
-	if err := s.Mkdir(s.at(draft)); err != nil {
-		return fmt.Errorf("make %s: %w", s.at(draft), err)
-	}
-	err := s.fill(ctx, e.Path, draft, e.Manifest.Parts(), check)
-	if err == nil {
-		err = s.publish(draft, dir)
-	}
-	if err != nil {
-		_ = s.clear(draft) // on failure, a later run cleans up
-		return err
-	}
-	s.sweep(path.Dir(dir), dir)
-	return nil
-}
-
-// publish gives a complete draft its name. SFTP does not say why a rename has failed.
-func (s *server) publish(draft, dir string) error {
-	err := s.Rename(s.at(draft), s.at(dir))
-	if err == nil {
-		return nil
-	}
-	if _, missing := s.Stat(s.at(dir)); missing == nil {
-		return fmt.Errorf("%s: %w", dir, errOvertaken)
-	}
-	return err
-}
-
-func (s *server) fill(ctx context.Context, from, draft string, parts []string, check func(string, io.Reader) error) error {
-	if err := s.Chmod(s.at(draft), 0o700); err != nil {
-		return err
-	}
-	if err := s.checkSpace(from, draft, parts); err != nil {
-		return err
-	}
-	for _, part := range parts {
-		if err := s.upload(ctx, from, draft, part); err != nil {
-			return err
-		}
-		r, err := s.open(ctx, path.Join(draft, part))
-		if err != nil {
-			return err
-		}
-		err = check(part, r)
-		r.Close()
-		if err != nil {
-			return err
-		}
 	}
 	return nil
-}
-
-// checkSpace checks that all parts fit, if the server reports its free space.
-func (s *server) checkSpace(from, draft string, parts []string) error {
-	var need int64
-	for _, part := range parts {
-		f, size, err := openPart(from, part)
-		if err != nil {
-			return err
-		}
-		f.Close()
-		need += size
-	}
-	return s.noSpaceError(draft, need)
 }
 
 // noSpaceError returns a *host.NoSpaceError if need bytes do not fit. It returns nil if
@@ -135,105 +117,119 @@ func (s *server) noSpaceError(dir string, need int64) error {
 	return nil
 }
 
-func (s *server) upload(ctx context.Context, from, draft, part string) (err error) {
-	src, size, err := openPart(from, part)
-	if err != nil {
+// serverReserve is the space that single files leave free, so that they never fill a server's disk.
+const serverReserve = 256 << 20
+
+func (s *server) put(ctx context.Context, file string, data []byte) error {
+	dir := path.Dir(file)
+	if err := s.MkdirAll(s.at(dir)); err != nil {
+		return fmt.Errorf("make %s: %w", s.at(dir), err)
+	}
+	if err := s.restrict(dir, 0o700); err != nil {
 		return err
 	}
-	defer src.Close()
-	dst, err := s.OpenFile(s.at(path.Join(draft, part)), os.O_WRONLY|os.O_CREATE|os.O_EXCL)
-	if err != nil {
+	if err := s.noSpaceError(dir, int64(len(data))+serverReserve); err != nil {
 		return err
 	}
-	sent := &counted{ctx: ctx, r: src}
-	err = s.Fill(dst, sent)
-	if _, syncs := s.HasExtension("fsync@openssh.com"); err == nil && syncs {
-		err = dst.Sync()
+	draft := path.Join(dir, "."+rand.Text()+partSuffix) // another master may send the same file
+	defer s.line.heard()
+	err := s.create(draft, s.line.reader(ctx, bytes.NewReader(data)))
+	if err == nil {
+		err = s.move(draft, file)
 	}
-	if closing := dst.Close(); err == nil {
-		err = closing
-	}
-	switch {
-	case err == nil || ctx.Err() != nil:
-		return err
-	case errors.Is(err, sftp.ErrSSHFxConnectionLost), errors.Is(err, io.EOF):
-		return fmt.Errorf("%s: the connection was lost during the upload: %w", part, err)
-	}
-	if full := s.noSpaceError(draft, max(size-sent.n, 1<<20)); full != nil { // SFTP itself only says "failure"
-		return full
-	}
-	return fmt.Errorf("%s: %w", part, err)
-}
-
-// counted is a reader that counts bytes and fails once its context ends.
-type counted struct {
-	ctx context.Context
-	r   io.Reader
-	n   int64
-}
-
-func (c *counted) Read(p []byte) (int, error) {
-	if err := c.ctx.Err(); err != nil {
-		return 0, err
-	}
-	n, err := c.r.Read(p)
-	c.n += int64(n)
-	return n, err
-}
-
-// clear removes a backup directory, unless it holds foreign files.
-func (s *server) clear(dir string) error {
-	found, err := s.ReadDir(s.at(dir))
-	if errors.Is(err, fs.ErrNotExist) {
+	if err == nil {
 		return nil
 	}
+	_ = s.Client.Remove(s.at(draft)) // it may not exist
+	if info, missing := s.Stat(s.at(file)); missing == nil && info.Size() == int64(len(data)) {
+		return nil
+	}
+	return err
+}
+
+func (s *server) create(name string, content io.Reader) error {
+	f, err := s.OpenFile(s.at(name), os.O_WRONLY|os.O_CREATE|os.O_EXCL)
 	if err != nil {
 		return err
 	}
-	for _, info := range found {
-		if !slices.Contains(backup.Files(), info.Name()) || !info.Mode().IsRegular() {
-			return fmt.Errorf("%s: not removed: %s is not a backup file", s.at(dir), info.Name())
-		}
+	if err = s.restrict(name, 0o600); err == nil {
+		err = s.Fill(f, content)
 	}
-	for _, part := range backup.Files() {
-		if err := s.Client.Remove(s.at(path.Join(dir, part))); err != nil && !errors.Is(err, fs.ErrNotExist) {
-			return err
-		}
+	if _, syncs := s.HasExtension("fsync@openssh.com"); err == nil && syncs {
+		err = f.Sync()
 	}
-	return s.RemoveDirectory(s.at(dir))
+	if closing := f.Close(); err == nil {
+		err = closing
+	}
+	return err
 }
 
-func (s *server) remove(_ context.Context, dir string, _ []string) error {
-	hidden := path.Join(path.Dir(dir), "."+path.Base(dir)+partSuffix)
-	if err := s.clear(hidden); err != nil {
+// move renames a file over another. SFTP's own rename refuses that, and not every server has OpenSSH's.
+func (s *server) move(from, to string) error {
+	if _, atomic := s.HasExtension("posix-rename@openssh.com"); atomic && s.PosixRename(s.at(from), s.at(to)) == nil {
+		return nil
+	}
+	if s.Rename(s.at(from), s.at(to)) == nil {
+		return nil
+	}
+	if _, err := s.Stat(s.at(from)); err != nil { // nothing would replace the file
 		return err
 	}
-	if err := s.Rename(s.at(dir), s.at(hidden)); err != nil { // so a partial copy is never mistaken for a backup
+	if err := s.removeFile(to); err != nil {
 		return err
 	}
-	if err := s.clear(hidden); err != nil {
-		return errors.Join(err, s.Rename(s.at(hidden), s.at(dir)))
+	return s.Rename(s.at(from), s.at(to))
+}
+
+func (s *server) removeFile(file string) error {
+	if err := s.Client.Remove(s.at(file)); err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return err
 	}
 	return nil
 }
 
-// abandonedAfter is the age after which a hidden directory counts as abandoned.
-const abandonedAfter = 24 * time.Hour
+func (s *server) delete(_ context.Context, file string) error {
+	if err := s.removeFile(file); err != nil {
+		return err
+	}
+	_ = s.RemoveDirectory(s.at(path.Dir(file))) // fails while it holds other files
+	return nil
+}
 
-// sweep removes abandoned uploads, ignoring errors. newest was just written, so
-// its modification time serves as the server's clock.
-func (s *server) sweep(dir, newest string) {
-	now, err := s.Stat(s.at(newest))
+// clear removes a backup directory, unless it holds foreign files.
+func (s *server) clear(ctx context.Context, dir string) error {
+	found, err := s.readDir(ctx, dir)
 	if err != nil {
-		return
+		return err
 	}
-	found, err := s.ReadDir(s.at(dir))
-	if err != nil {
-		return
-	}
+	var names []string
 	for _, info := range found {
-		if info.IsDir() && backup.IsDraftName(info.Name()) && now.ModTime().Sub(info.ModTime()) > abandonedAfter {
-			_ = s.clear(path.Join(dir, info.Name()))
+		if !isOurs(info.Name()) || !info.Mode().IsRegular() {
+			return fmt.Errorf("%s: not removed: %s is not a backup file", s.at(dir), info.Name())
+		}
+		names = append(names, info.Name())
+	}
+	for _, name := range inOrderOfRemoval(names) {
+		if err := s.removeFile(path.Join(dir, name)); err != nil {
+			return err
 		}
 	}
+	if err := s.RemoveDirectory(s.at(dir)); err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return err
+	}
+	return nil
+}
+
+func (s *server) remove(ctx context.Context, dir string, _ []string) error {
+	hidden := path.Join(path.Dir(dir), "."+path.Base(dir)+partSuffix)
+	if err := s.clear(ctx, hidden); err != nil {
+		return err
+	}
+	if s.Rename(s.at(dir), s.at(hidden)) != nil { // object storage cannot rename a directory
+		return s.clear(ctx, dir)
+	}
+	if err := s.clear(ctx, hidden); err != nil {
+		return errors.Join(err, s.Rename(s.at(hidden), s.at(dir)))
+	}
+	return nil
 }

@@ -3,6 +3,7 @@ package copies
 import (
 	"bytes"
 	"context"
+	"crypto/rand"
 	"errors"
 	"fmt"
 	"os"
@@ -10,6 +11,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"filippo.io/age"
 
 	"github.com/ha-install/ha-install/inventory"
 	"github.com/ha-install/ha-install/provision/backup"
@@ -25,6 +28,33 @@ var bg = context.Background()
 
 var aday = time.Date(2026, 11, 23, 4, 5, 6, 0, time.UTC)
 
+const configMapText = "password: correct horse battery staple"
+
+// sealed and opened are the two halves of the cluster's identity.
+var sealed, opened = newIdentity()
+
+func newIdentity() (backup.Seal, backup.Expected) {
+	id, err := age.GenerateHybridIdentity()
+	if err != nil {
+		panic(err)
+	}
+	seal, err := backup.SealFor([]string{id.Recipient().String()}, "", "")
+	if err != nil {
+		panic(err)
+	}
+	return seal, backup.Expected{Cluster: "prod", Openers: []age.Identity{id}}
+}
+
+// only returns the one file that matches a pattern.
+func only(t testing.TB, pattern ...string) string {
+	t.Helper()
+	found, err := filepath.Glob(filepath.Join(pattern...))
+	if err != nil || len(found) != 1 {
+		t.Fatalf("%q: %q, %v", pattern, found, err)
+	}
+	return found[0]
+}
+
 // newBackup creates a valid backup of the cluster prod in dir.
 func newBackup(t testing.TB, dir string, at time.Time, bytesAtLeast int) backup.Entry {
 	t.Helper()
@@ -33,8 +63,10 @@ func newBackup(t testing.TB, dir string, at time.Time, bytesAtLeast int) backup.
 		t.Fatal(err)
 	}
 	defer d.Close()
-	revision := max(int64(50), int64(bytesAtLeast/500)) // a record is slightly over 500 bytes
-	s, err := d.WriteSnapshot(bg, bytes.NewReader(snapdb.Sent(snapdb.Database(t, revision, 1))), nil)
+	noise := make([]byte, bytesAtLeast) // so that compression leaves the size
+	rand.Read(noise)
+	objects := []snapdb.Object{{Key: []byte("/registry/configmaps/shop/settings"), Value: []byte(configMapText)}, {Key: []byte("/registry/noise"), Value: noise}}
+	s, err := d.WriteSnapshot(bg, bytes.NewReader(snapdb.Sent(snapdb.DatabaseWith(t, 50, objects, nil, 1))), nil)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -71,14 +103,14 @@ func opens(t testing.TB, c inventory.BackupCopy) *Place {
 // roundTrip sends, lists, fetches and removes a backup at any kind of location.
 func roundTrip(t *testing.T, p *Place, size int) {
 	e := newBackup(t, t.TempDir(), aday, size)
-	if there, err := p.Send(bg, e, backup.Seal{}); err != nil || there {
+	if there, err := p.Send(bg, e, sealed); err != nil || there {
 		t.Fatalf("there %v, %v", there, err)
 	}
-	if there, err := p.Send(bg, e, backup.Seal{}); err != nil || !there {
+	if there, err := p.Send(bg, e, sealed); err != nil || !there {
 		t.Errorf("sent again: there %v, %v", there, err)
 	}
 	newer := newBackup(t, t.TempDir(), aday.Add(time.Hour), 0)
-	if _, err := p.Send(bg, newer, backup.Seal{}); err != nil {
+	if _, err := p.Send(bg, newer, sealed); err != nil {
 		t.Fatal(err)
 	}
 	found, err := p.List(bg, "prod")
@@ -95,7 +127,7 @@ func roundTrip(t *testing.T, p *Place, size int) {
 	}
 	here := t.TempDir()
 	for range 2 { // the second fetch finds the local copy
-		r, err := p.Fetch(bg, found[1].Dir, here, backup.Expected{Cluster: "prod"})
+		r, err := p.Fetch(bg, found[1].Dir, here, opened)
 		if err != nil || !r.Whole || r.Path != filepath.Join(here, "prod", backup.Name(aday)) {
 			t.Fatalf("%+v, %v", r, err)
 		}
@@ -103,7 +135,7 @@ func roundTrip(t *testing.T, p *Place, size int) {
 	// Another backup of the same name is never written over.
 	second := newBackup(t, t.TempDir(), aday.Add(time.Hour), size)
 	if second.Manifest.Digest != newer.Manifest.Digest {
-		if _, err := p.Send(bg, second, backup.Seal{}); err == nil || !strings.Contains(err.Error(), "another backup") {
+		if _, err := p.Send(bg, second, sealed); err == nil || !strings.Contains(err.Error(), "another backup") {
 			t.Errorf("%v", err)
 		}
 	}
@@ -157,21 +189,21 @@ func TestSFTPCut(t *testing.T) {
 	for _, after := range []int64{6_000, 300_000, 1_000_000} {
 		p := opens(t, sftpAt(t, s, dir))
 		s.DropAfter(after)
-		_, err := p.Send(bg, e, backup.Seal{})
+		_, err := p.Send(bg, e, sealed)
 		if err == nil || !strings.Contains(err.Error(), p.String()) {
 			t.Errorf("after %d bytes: %v", after, err)
 		}
 		t.Logf("after %d bytes: %v", after, err)
 		if found, err := os.ReadDir(filepath.Join(dir, "prod")); err == nil {
 			for _, d := range found {
-				if d.Name() != "."+backup.Name(aday)+"."+e.Manifest.Digest[:12]+partSuffix {
+				if !backup.IsDraftName(d.Name()) || len(found) > 1 {
 					t.Errorf("after %d bytes there is %s", after, d.Name())
 				}
 			}
 		}
 	}
 	p := opens(t, sftpAt(t, s, dir))
-	if _, err := p.Send(bg, e, backup.Seal{}); err != nil {
+	if _, err := p.Send(bg, e, sealed); err != nil {
 		t.Fatal(err)
 	}
 	left, err := os.ReadDir(filepath.Join(dir, "prod"))
@@ -185,13 +217,13 @@ func TestSFTPFetchCut(t *testing.T) {
 	s := sshd.New(t, sshd.Options{})
 	p := opens(t, sftpAt(t, s, t.TempDir()))
 	e := newBackup(t, t.TempDir(), aday, 1<<20)
-	if _, err := p.Send(bg, e, backup.Seal{}); err != nil {
+	if _, err := p.Send(bg, e, sealed); err != nil {
 		t.Fatal(err)
 	}
 	here := t.TempDir()
 	p = opens(t, sftpAt(t, s, strings.TrimSuffix(p.files.(*server).root, "/")))
 	s.DropAfter(1500)
-	if _, err := p.Fetch(bg, "prod/"+backup.Name(aday), here, backup.Expected{}); err == nil {
+	if _, err := p.Fetch(bg, "prod/"+backup.Name(aday), here, opened); err == nil {
 		t.Error("the download succeeded over a dropped connection")
 	}
 	if left, err := os.ReadDir(filepath.Join(here, "prod")); err == nil && len(left) > 0 {
@@ -203,7 +235,7 @@ func TestSFTPDiskFull(t *testing.T) {
 	s := sshd.New(t, sshd.Options{Room: 200_000})
 	dir := t.TempDir()
 	p := opens(t, sftpAt(t, s, dir))
-	_, err := p.Send(bg, newBackup(t, t.TempDir(), aday, 1<<20), backup.Seal{})
+	_, err := p.Send(bg, newBackup(t, t.TempDir(), aday, 1<<20), sealed)
 	if err == nil || !strings.Contains(err.Error(), "no space left") {
 		t.Errorf("%v", err)
 	}
@@ -225,17 +257,17 @@ func TestSFTPHostKeyIsVerified(t *testing.T) {
 	}
 }
 
-// TestSFTPDamage flips a byte in a copy. Verification finds it, and the copy is neither fetched
-// nor overwritten.
+// TestSFTPDamage flips a byte in a copy. Verification finds it, the copy is not fetched,
+// and sending it again replaces it.
 func TestSFTPDamage(t *testing.T) {
 	s := sshd.New(t, sshd.Options{})
 	dir := t.TempDir()
 	p := opens(t, sftpAt(t, s, dir))
 	e := newBackup(t, t.TempDir(), aday, 0)
-	if _, err := p.Send(bg, e, backup.Seal{}); err != nil {
+	if _, err := p.Send(bg, e, sealed); err != nil {
 		t.Fatal(err)
 	}
-	file := filepath.Join(dir, "prod", backup.Name(aday), backup.SnapshotFile)
+	file := only(t, dir, "prod", backup.Name(aday), "snapshot.*")
 	data, err := os.ReadFile(file)
 	if err != nil {
 		t.Fatal(err)
@@ -251,13 +283,14 @@ func TestSFTPDamage(t *testing.T) {
 	if err := found[0].Check(bg); !IsDamage(err) {
 		t.Errorf("read: %v", err)
 	}
-	if _, err := p.Send(bg, e, backup.Seal{}); err == nil || !strings.Contains(err.Error(), "damaged and was kept") {
-		t.Errorf("sent again: %v", err)
-	}
 	var damaged *backup.DamagedError
-	if _, err := p.Fetch(bg, found[0].Dir, t.TempDir(), backup.Expected{}); !errors.As(err, &damaged) || damaged.Report.Damage[0].Kind != backup.SnapshotAltered {
+	if _, err := p.Fetch(bg, found[0].Dir, t.TempDir(), opened); !errors.As(err, &damaged) || damaged.Report.Damage[0].Kind != backup.SnapshotAltered {
 		t.Errorf("fetched: %v", err)
 	}
+	if there, err := p.Send(bg, e, sealed); there || err != nil {
+		t.Errorf("sent again: there %v, %v", there, err)
+	}
+	wantSound(t, p, e)
 }
 
 // The disk silently corrupts writes. Reading the copy back detects that, and no backup appears.
@@ -265,7 +298,7 @@ func TestSFTPSilentCorruption(t *testing.T) {
 	s := sshd.New(t, sshd.Options{Rots: true})
 	dir := t.TempDir()
 	p := opens(t, sftpAt(t, s, dir))
-	if _, err := p.Send(bg, newBackup(t, t.TempDir(), aday, 0), backup.Seal{}); err == nil || !strings.Contains(err.Error(), "differs from the original when read back") {
+	if _, err := p.Send(bg, newBackup(t, t.TempDir(), aday, 0), sealed); err == nil || !strings.Contains(err.Error(), "differs from the original when read back") {
 		t.Errorf("%v", err)
 	}
 	if left, err := os.ReadDir(filepath.Join(dir, "prod")); err != nil || len(left) != 0 {
@@ -273,16 +306,20 @@ func TestSFTPSilentCorruption(t *testing.T) {
 	}
 }
 
-// TestSFTPOtherContents replaces a copy's snapshot with a valid one from another backup.
+// TestSFTPOtherContents replaces a copy's snapshot with a valid one of the same size from another upload.
 func TestSFTPOtherContents(t *testing.T) {
 	s := sshd.New(t, sshd.Options{})
 	dir := t.TempDir()
 	p := opens(t, sftpAt(t, s, dir))
-	if _, err := p.Send(bg, newBackup(t, t.TempDir(), aday, 0), backup.Seal{}); err != nil {
+	e := newBackup(t, t.TempDir(), aday, 0)
+	if _, err := p.Send(bg, e, sealed); err != nil {
 		t.Fatal(err)
 	}
-	other := filepath.Join(newBackup(t, t.TempDir(), aday, 1<<20).Path, backup.SnapshotFile)
-	if err := os.Rename(other, filepath.Join(dir, "prod", backup.Name(aday), backup.SnapshotFile)); err != nil {
+	ours, elsewhere := only(t, dir, "prod", "*", "snapshot.*"), t.TempDir()
+	if _, err := opens(t, sftpAt(t, s, elsewhere)).Send(bg, e, sealed); err != nil {
+		t.Fatal(err)
+	}
+	if err := os.Rename(only(t, elsewhere, "prod", "*", "snapshot.*"), ours); err != nil {
 		t.Fatal(err)
 	}
 	found, err := p.List(bg, "prod")
@@ -313,7 +350,7 @@ func TestSFTPSweeps(t *testing.T) {
 			}
 		}
 	}
-	if _, err := opens(t, sftpAt(t, s, dir)).Send(bg, newBackup(t, t.TempDir(), aday, 0), backup.Seal{}); err != nil {
+	if _, err := opens(t, sftpAt(t, s, dir)).Send(bg, newBackup(t, t.TempDir(), aday, 0), sealed); err != nil {
 		t.Fatal(err)
 	}
 	left, err := filepath.Glob(filepath.Join(dir, "prod", ".*.part"))
@@ -338,7 +375,7 @@ func TestSFTPDiskHangs(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer p.Close()
-	if _, err := p.Send(bg, newBackup(t, t.TempDir(), aday, 1<<20), backup.Seal{}); err == nil || !strings.Contains(err.Error(), "has not answered for 2s") {
+	if _, err := p.Send(bg, newBackup(t, t.TempDir(), aday, 1<<20), sealed); err == nil || !strings.Contains(err.Error(), "has not answered for 2s") {
 		t.Errorf("%v", err)
 	}
 }
@@ -350,23 +387,23 @@ func TestSFTPFetchTrustsNoManifest(t *testing.T) {
 	dir, here := t.TempDir(), t.TempDir()
 	p := opens(t, sftpAt(t, s, dir))
 	e := newBackup(t, t.TempDir(), aday, 0)
-	if _, err := p.Send(bg, e, backup.Seal{}); err != nil {
+	if _, err := p.Send(bg, e, sealed); err != nil {
 		t.Fatal(err)
 	}
 	if err := os.Rename(filepath.Join(dir, "prod"), filepath.Join(dir, "test")); err != nil {
 		t.Fatal(err)
 	}
-	if _, err := p.Fetch(bg, "test/"+backup.Name(aday), here, backup.Expected{}); err == nil || !strings.Contains(err.Error(), `names cluster "prod"`) {
+	if _, err := p.Fetch(bg, "test/"+backup.Name(aday), here, opened); err == nil || !strings.Contains(err.Error(), `names cluster "prod"`) {
 		t.Errorf("among another cluster's: %v", err)
 	}
 	if left, err := os.ReadDir(here); err != nil || len(left) > 0 {
 		t.Errorf("there is %v, %v", left, err)
 	}
 
-	if _, err := p.Send(bg, e, backup.Seal{}); err != nil {
+	if _, err := p.Send(bg, e, sealed); err != nil {
 		t.Fatal(err)
 	}
-	endless := filepath.Join(dir, "prod", backup.Name(aday), backup.SnapshotFile)
+	endless := only(t, dir, "prod", backup.Name(aday), "snapshot.*")
 	if err := os.Remove(endless); err != nil {
 		t.Fatal(err)
 	}
@@ -376,7 +413,7 @@ func TestSFTPFetchTrustsNoManifest(t *testing.T) {
 	ctx, cancel := context.WithTimeout(bg, 5*time.Second)
 	defer cancel()
 	var damaged *backup.DamagedError
-	if _, err := p.Fetch(ctx, "prod/"+backup.Name(aday), here, backup.Expected{}); !errors.As(err, &damaged) {
+	if _, err := p.Fetch(ctx, "prod/"+backup.Name(aday), here, opened); !errors.As(err, &damaged) {
 		t.Errorf("without an end: %v", err)
 	}
 }

@@ -21,7 +21,7 @@ type PrunedCopy struct {
 
 // PruneCopies applies a retention rule to each location separately and, unless dry,
 // deletes the surplus oldest first. The newest copy counts towards the rule only after a
-// full read. Older copies are trusted: their manifests were written after a read-back.
+// full read. Older copies count if they are complete: their manifests were written after a read-back.
 func PruneCopies(ctx context.Context, s *session.Session, o CopyOptions, r backup.Rule, now time.Time, dry bool) []PrunedCopy {
 	return pruneCopies(ctx, s, o, PruneOptions{Rule: r, Now: now, dry: dry})
 }
@@ -74,6 +74,9 @@ func PruneAt(ctx context.Context, p *copies.Place, cluster string, how PruneOpti
 		ours = how.owner.Current(entries)
 	}
 	decisions := backup.DecideAmong(entries, ours, cluster, how.Rule, how.Now, func(e backup.Entry) bool {
+		if e.Incomplete != nil {
+			return false
+		}
 		if proven || path.Base(e.Path) == how.Verified {
 			proven = true
 			return true
@@ -90,11 +93,16 @@ func PruneAt(ctx context.Context, p *copies.Place, cluster string, how PruneOpti
 		return nil, err
 	}
 	out := make([]PrunedCopy, len(decisions))
+	var newestRemoved string
 	for i := len(decisions) - 1; i >= 0; i-- {
 		out[i] = PrunedCopy{Place: p.String(), PruneDecision: decisions[i]}
 		if decisions[i].Remove && !how.dry {
 			out[i].Err = at[decisions[i].Path].Remove(ctx)
+			newestRemoved = path.Base(decisions[i].Path)
 		}
 	}
-	return out, nil
+	if newestRemoved == "" {
+		return out, nil
+	}
+	return out, p.RemoveLeftovers(ctx, cluster, newestRemoved)
 }

@@ -16,6 +16,8 @@ type quota struct {
 	left  atomic.Int64
 	hangs chan struct{} // writes over the limit block until it closes; nil: they fail
 	rots  bool
+
+	objects bool // see Options.ObjectStorage
 }
 
 func (q *quota) handlers() sftp.Handlers {
@@ -59,6 +61,9 @@ func (l *limited) WriteAt(p []byte, off int64) (int, error) {
 
 // Filecmd implements sftp.FileCmder.
 func (q *quota) Filecmd(r *sftp.Request) error {
+	if q.objects && refusedByObjectStorage(r) {
+		return sftp.ErrSSHFxPermissionDenied
+	}
 	switch r.Method {
 	case "Setstat":
 		return os.Chmod(r.Filepath, r.Attributes().FileMode().Perm())
@@ -70,6 +75,15 @@ func (q *quota) Filecmd(r *sftp.Request) error {
 		return os.Remove(r.Filepath)
 	}
 	return sftp.ErrSSHFxOpUnsupported
+}
+
+func refusedByObjectStorage(r *sftp.Request) bool {
+	if r.Method != "Rename" {
+		return r.Method == "Setstat"
+	}
+	from, err := os.Stat(r.Filepath)
+	_, missing := os.Stat(r.Target)
+	return err == nil && from.IsDir() || missing == nil
 }
 
 // Filelist implements sftp.FileLister.

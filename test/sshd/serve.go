@@ -91,13 +91,17 @@ func (s *Server) session(nc ssh.NewChannel) {
 }
 
 func (s *Server) serveSFTP(ch io.ReadWriteCloser) {
-	if s.opts.Room > 0 || s.opts.Rots {
+	if s.opts.Room > 0 || s.opts.Rots || s.opts.ObjectStorage {
 		server := sftp.NewRequestServer(ch, s.quota.handlers())
 		_ = server.Serve()
 		server.Close()
 		return
 	}
-	if server, err := sftp.NewServer(ch); err == nil {
+	var options []sftp.ServerOption
+	if s.opts.Home != "" {
+		options = append(options, sftp.WithServerWorkingDirectory(s.opts.Home))
+	}
+	if server, err := sftp.NewServer(ch, options...); err == nil {
 		_ = server.Serve()
 		server.Close()
 	}

@@ -33,6 +33,10 @@ type Options struct {
 	Room  int64
 	Hangs bool // writes beyond Room hang instead of failing
 	Rots  bool // each SFTP write silently flips a bit
+	// Home is where SFTP's relative paths start.
+	Home string
+	// ObjectStorage has SFTP refuse what servers in front of S3 refuse: modes, and renames of a directory or over a file.
+	ObjectStorage bool
 }
 
 // Server listens on a loopback address until the test ends.
@@ -60,7 +64,7 @@ func New(t testing.TB, opts Options) *Server {
 	if len(s.opts.HostKeys) == 0 {
 		s.opts.HostKeys = []ssh.Signer{NewKey(t)}
 	}
-	s.quota.rots = opts.Rots
+	s.quota.rots, s.quota.objects = opts.Rots, opts.ObjectStorage
 	s.quota.left.Store(opts.Room)
 	if opts.Hangs {
 		s.quota.hangs = make(chan struct{})
