@@ -36,6 +36,7 @@ var help = map[string]string{
 	"backup_failed":                        "Whether the timer, the last backup or a copy has failed on a master.",
 	"backup_interval_seconds":              "Interval of scheduled backups.",
 	"backup_timestamp_seconds":             "When the newest scheduled backup began; 0 without one.",
+	"restorable_timestamp_seconds":         "The newest moment that a place can restore by itself; 0 if there is none, or if the place cannot be listed.",
 	"log_timestamp_seconds":                "When the newest change that is safe in the log at a place was made; 0 without one.",
 }
 
@@ -83,6 +84,9 @@ func Write(out io.Writer, st status.Status) error {
 		}
 		g.set("backup_interval_seconds", b.Every.Duration().Seconds())
 		g.set("backup_timestamp_seconds", float64(newest.Unix()))
+		for _, p := range b.Places {
+			g.set("restorable_timestamp_seconds", float64(max(p.Time.Unix(), 0)), "place", p.Place)
+		}
 	}
 	for _, c := range st.ChangeLog {
 		g.set("log_timestamp_seconds", float64(max(c.Time.Unix(), 0)), "place", c.Place)

@@ -68,7 +68,7 @@ func renderStatus(out io.Writer, st status.Status) error {
 // newestBackup describes the last recorded scheduled backup.
 func newestBackup(b *status.ScheduledBackups) string {
 	if b.Newest == nil {
-		return "none yet"
+		return noBackup(b)
 	}
 	text := fmt.Sprintf("the newest is %s old, %s:%s, revision %d", format.Age(b.Age.Duration()), b.Newest.Host, b.Newest.Path, b.Newest.Revision)
 	for _, c := range b.Newest.Copies {
@@ -79,6 +79,14 @@ func newestBackup(b *status.ScheduledBackups) string {
 		}
 	}
 	return text
+}
+
+// noBackup tells the wait for the first backup from a loss.
+func noBackup(b *status.ScheduledBackups) string {
+	if len(b.Places) > 0 && b.Places[0].Fault != "" {
+		return "NONE on the masters"
+	}
+	return "none yet"
 }
 
 // probeSources names the hosts from which the endpoint was reached.

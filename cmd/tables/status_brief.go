@@ -67,7 +67,7 @@ func briefFacts(st status.Status) [][2]string {
 		rows = append(rows, [2]string{"addons", briefAddons(st.Addons)})
 	}
 	if b := st.Backups; b != nil {
-		newest := "none yet"
+		newest := noBackup(b)
 		if b.Newest != nil {
 			newest = fmt.Sprintf("the newest is %s old, on %s", format.Age(b.Age.Duration()), b.Newest.Host)
 		}

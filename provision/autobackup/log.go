@@ -5,10 +5,8 @@ import (
 	"crypto/sha256"
 	"encoding/hex"
 	"fmt"
-	"os"
 	"path"
 	"path/filepath"
-	"syscall"
 	"time"
 
 	clientv3 "go.etcd.io/etcd/client/v3"
@@ -18,11 +16,9 @@ import (
 
 	"github.com/ha-install/ha-install/provision/etcd"
 	"github.com/ha-install/ha-install/provision/internal/changelog"
-	"github.com/ha-install/ha-install/provision/internal/diskspace"
 	"github.com/ha-install/ha-install/provision/kubehost"
 	"github.com/ha-install/ha-install/provision/layout"
 	"github.com/ha-install/ha-install/provision/pki"
-	"github.com/ha-install/ha-install/provision/schedule"
 	"github.com/ha-install/ha-install/provision/session"
 	"github.com/ha-install/ha-install/templates"
 )
@@ -90,38 +86,19 @@ func (t ScheduledRun) logMaster(ctx context.Context) changelog.Master {
 	return m
 }
 
-// logShortage keeps the space for the next backup and for repairs, and keeps the kubelet from evicting pods.
-func (t ScheduledRun) logShortage() (int64, error) {
-	if err := os.MkdirAll(t.Config.Directory, 0o700); err != nil {
-		return 0, err
+// setup is this master's setup, for a backup's record. Only a log needs it.
+func (t ScheduledRun) setup(ctx context.Context) string {
+	if !t.Config.Log {
+		return ""
 	}
-	var disk syscall.Statfs_t
-	if err := syscall.Statfs(t.Config.Directory, &disk); err != nil {
-		return 0, &os.PathError{Op: "statfs", Path: t.Config.Directory, Err: err}
-	}
-	var database int64
-	if info, err := os.Stat(filepath.Join(t.Root, layout.EtcdMemberDir, "snap", "db")); err == nil {
-		database = info.Size()
-	}
-	block := int64(disk.Bsize)                                               //nolint:unconvert // macOS has another type
-	kubelet, _ := os.ReadFile(filepath.Join(t.Root, kubehost.KubeletConfig)) // without it, the defaults hold
-	reserve := max(diskspace.Eviction(int64(disk.Blocks)*block, kubelet), diskspace.ForRepairs(database)) + backupHeadroom + database
-	return reserve - int64(disk.Bavail)*block, nil
+	return t.logMaster(ctx).Setup
 }
 
-// withBaseForLog asks for a backup out of turn, if the log cannot go on from the newest one. It also returns this
-// master's setup, for the backup's record.
-func (t ScheduledRun) withBaseForLog(ctx context.Context, d schedule.Decision, view schedule.View) (_ schedule.Decision, setup string) {
-	if !t.Config.Log {
-		return d, ""
+// whyNewSetup says why the newest backup lacks what the log's later changes need, or returns "".
+func (k *tick) whyNewSetup() string {
+	s, err := changelog.ReadState(k.logState())
+	if !k.Config.Log || err != nil || s.History != k.history {
+		return ""
 	}
-	master := t.logMaster(ctx)
-	s, err := changelog.ReadState(t.logState())
-	if err != nil || d.Kind != schedule.Nothing || view.Last == nil || s.History != changelog.NewHistory(view.Cluster, master.CASHA256) {
-		return d, master.Setup
-	}
-	if why := s.NeedsBase(view.Last.Revision, view.Last.Setup); why != "" {
-		d.Kind, d.Why = schedule.Make, why
-	}
-	return d, master.Setup
+	return s.NeedsBase(k.view.Last.Revision, k.view.Last.Setup)
 }

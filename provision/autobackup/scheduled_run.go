@@ -20,13 +20,17 @@ type ScheduledRun struct {
 	// Overrides for tests; leave them zero on a real master.
 	Root     string // prefix for the paths of the cluster's files
 	Endpoint string // of this master's etcd
-	Room     func(needed int64) error
+	Disk     func() (free, total int64)
 	Now      func() time.Time
 	Receiver func(master string) string // the address at which a master receives copies
 }
 
-// backupHeadroom is the number of bytes that a backup must leave free. etcd usually shares the disk.
-const backupHeadroom = 1 << 30
+func (t ScheduledRun) now() time.Time {
+	if t.Now != nil {
+		return t.Now().UTC()
+	}
+	return time.Now().UTC()
+}
 
 func (t ScheduledRun) master() localMaster {
 	return localMaster{localFiles{t.Root}, t.Config.Cluster, t.Config.Carried}

@@ -2,31 +2,36 @@ package autobackup
 
 import (
 	"context"
+	"crypto/tls"
 	"errors"
 	"time"
 
 	"github.com/ha-install/ha-install/inventory"
-	"github.com/ha-install/ha-install/provision/backup"
+	"github.com/ha-install/ha-install/provision/internal/changelog"
+	"github.com/ha-install/ha-install/provision/internal/restorable"
 	"github.com/ha-install/ha-install/provision/phase"
-	"github.com/ha-install/ha-install/provision/quorum"
 	"github.com/ha-install/ha-install/provision/schedule"
 )
 
-// Run takes a backup if one is due and it is this master's turn. It also records the
+// tick is one run of the timer that has reached etcd.
+type tick struct {
+	ScheduledRun
+	records *schedule.Records
+	tls     *tls.Config // with this master's certificate for etcd
+	view    schedule.View
+	history changelog.History
+	state   *schedule.State
+}
+
+// Run takes a backup if one is due or was lost, and sends the destinations what they lack. It also records the
 // outcome in the state file.
 func (t ScheduledRun) Run(ctx context.Context, run *phase.Runner) (outcome string, err error) {
-	if t.Now == nil {
-		t.Now = time.Now
-	}
 	s, reading := schedule.ReadState(t.State)
 	if reading != nil {
 		s = schedule.State{} // the state is only history
 	}
-	if s.Since.IsZero() {
-		s.Since = t.Now().UTC()
-	}
-	outcome, err = t.backupIfDue(ctx, run, &s)
-	s.At, s.Outcome, s.Err = t.Now().UTC(), outcome, ""
+	outcome, err = t.runTick(ctx, run, &s)
+	s.At, s.Outcome, s.Err = t.now(), outcome, ""
 	if err != nil {
 		s.Err = err.Error()
 	}
@@ -50,84 +55,76 @@ func (t ScheduledRun) Check(ctx context.Context) error {
 	return t.checkCopies(ctx)
 }
 
-func (t ScheduledRun) backupIfDue(ctx context.Context, run *phase.Runner, s *schedule.State) (string, error) {
-	records, cfg, err := t.open(ctx)
+func (t ScheduledRun) runTick(ctx context.Context, run *phase.Runner, s *schedule.State) (outcome string, err error) {
+	k := &tick{ScheduledRun: t, state: s}
+	if k.records, k.tls, err = t.open(ctx); err != nil {
+		return "", err
+	}
+	defer k.records.Close()
+	if k.view, err = k.records.ReadView(ctx); err != nil {
+		return "", err
+	}
+	k.noteSubject(ctx)
+	d, err := k.decide(ctx)
 	if err != nil {
 		return "", err
 	}
-	defer records.Close()
-	view, err := records.ReadView(ctx)
-	if err != nil {
-		return "", err
+	outcome = d.Why
+	if d.Kind != schedule.Nothing && d.Kind != schedule.Wait {
+		outcome, err = k.backUp(ctx, run, d)
 	}
-	if view.Last != nil {
-		s.Last = view.Last
-	}
-	own, err := t.localBackups(ctx, view.Cluster)
-	if err != nil {
-		return "", err
-	}
-	calendar, _ := inventory.ParseCalendar(t.Config.Cron) // nil for an interval; ReadConfig has validated it
-	d := schedule.Decide(schedule.Facts{
-		Now: t.Now(), Every: t.Config.Every, Calendar: calendar, Grace: t.Config.Grace(),
-		Self: view.Self.Name, Masters: view.Names(), Last: view.Last,
-		Own: backupTimes(own), Recorded: s.Recorded,
-	})
-	d, setup := t.withBaseForLog(ctx, d, view)
-	switch {
-	case d.Kind == schedule.Nothing, d.Kind == schedule.Wait:
-		return d.Why, t.copyMissing(ctx, view, cfg, records, s, own)
-	case view.Holder != "":
-		return view.Holder + " is making the backup of this period", nil
-	}
-	turn, working, err := records.Take(ctx, view)
-	if errors.Is(err, schedule.ErrTaken) {
-		return err.Error(), nil
-	}
-	if err != nil {
-		return "", err
-	}
-	defer turn.End(ctx)
-	note, made, freed, err := t.takeFreeingSpace(working, run, d, view, turn, cfg, own)
-	if lost := context.Cause(working); err != nil && errors.Is(lost, schedule.ErrLost) {
-		err = errors.Join(lost, err)
-	}
-	note.Setup = setup
-	if err == nil {
-		err = turn.Record(working, note)
-	}
-	if err != nil {
-		return "", err
-	}
-	s.Recorded = note.Time
-	s.Last = &note
-	turn.End(ctx) // copying is slow and does not need the lock
-	if len(t.Config.Copies) > 0 {
-		err = t.copy(ctx, view, cfg, records, s, made.Path)
-	}
-	err = errors.Join(err, t.prune(ctx, made))
-	return "made " + note.Path + freed + t.lackOfSpace(note.Bytes), err
+	return outcome, errors.Join(err, k.sendToDestinations(ctx))
 }
 
-// localBackups returns this master's complete backups of this cluster, newest first. The cluster
-// ID excludes backups from before a restore. The CA set excludes those from before a
-// reset, since the ID derives from a master's address and may repeat.
-func (t ScheduledRun) localBackups(ctx context.Context, cluster quorum.MemberID) ([]backup.Entry, error) {
-	all, err := backup.In(t.Config.Directory, t.Config.Cluster).List()
-	ca := t.master().CAFingerprint(ctx)
-	var own []backup.Entry
-	for _, e := range all {
-		if m := e.Manifest; e.Err == nil && m.Cluster == t.Config.Cluster && m.ClusterID == cluster && m.CASHA256 == ca {
-			own = append(own, e)
+// noteSubject starts the state anew for another history, or for other destinations.
+func (k *tick) noteSubject(ctx context.Context) {
+	ca, s := k.master().CAFingerprint(ctx), k.state
+	k.history = changelog.NewHistory(k.view.Cluster, ca)
+	if subject := schedule.Subject(k.Config, k.view.Cluster, ca); subject != s.For {
+		s.For, s.Since, s.Sent = subject, k.now(), nil
+		s.At, s.Err, s.Last = k.now(), "", nil
+		_ = s.Write(k.State) // so that status can time a first backup that hangs; the end of the run reports a failure
+	}
+	s.Self, s.Last = k.view.Self.Name, k.view.Last
+}
+
+// decide follows the schedule, unless the masters' disks call for a backup out of turn.
+func (k *tick) decide(ctx context.Context) (schedule.Decision, error) {
+	held, err := k.holdings(ctx)
+	if err != nil {
+		return schedule.Decision{}, err
+	}
+	var taken []time.Time
+	for _, s := range k.takenHere(held) {
+		taken = append(taken, s.Base.Manifest.Time)
+	}
+	calendar, _ := inventory.ParseCalendar(k.Config.Cron) // nil for an interval; ReadConfig has validated it
+	d := schedule.Decide(schedule.Facts{
+		Now: k.now(), Every: k.Config.Every, Calendar: calendar, Grace: k.Config.Grace(),
+		Self: k.view.Self.Name, Masters: k.view.Names(), Last: k.view.Last,
+		Own: taken, Recorded: k.state.Recorded,
+	})
+	if d.Kind != schedule.Nothing && d.Kind != schedule.Wait {
+		return d, nil
+	}
+	why, err := k.whyOutOfTurn(ctx, d, held)
+	if why != "" {
+		d.Kind, d.Why, d.Extra = schedule.Make, why, d.Kind == schedule.Nothing
+	}
+	return d, err
+}
+
+// holdings lists this master's own directory.
+func (t ScheduledRun) holdings(ctx context.Context) (restorable.Holdings, error) {
+	return restorable.ReadNewest(ctx, changelog.Directory(t.Config.Directory), t.Config.Cluster)
+}
+
+// takenHere returns the complete backups that this master has taken of the running cluster, newest first.
+func (k *tick) takenHere(held restorable.Holdings) (taken restorable.Spans) {
+	for _, s := range restorable.Judge(held).Of(k.history) {
+		if !isCopy(s.Base.Manifest, k.view.Self.Name) {
+			taken = append(taken, s)
 		}
 	}
-	return own, err
-}
-
-func backupTimes(entries []backup.Entry) []time.Time {
-	var all []time.Time
-	for _, e := range entries {
-		all = append(all, e.Manifest.Time)
-	}
-	return all
+	return taken
 }

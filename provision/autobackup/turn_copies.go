@@ -9,15 +9,15 @@ import (
 	"net/url"
 	"os"
 	"path"
-	"path/filepath"
 	"slices"
 	"strconv"
-	"sync"
 	"time"
 
 	"github.com/ha-install/ha-install/inventory"
 	"github.com/ha-install/ha-install/provision/backup"
 	"github.com/ha-install/ha-install/provision/copies"
+	"github.com/ha-install/ha-install/provision/internal/parallel"
+	"github.com/ha-install/ha-install/provision/internal/restorable"
 	"github.com/ha-install/ha-install/provision/kubehost"
 	"github.com/ha-install/ha-install/provision/phase"
 	"github.com/ha-install/ha-install/provision/relay"
@@ -29,131 +29,175 @@ import (
 )
 
 const (
-	// copyBudget bounds all copies of a backup, so that a timeout is reported before systemd
-	// kills the program.
+	// copyBudget bounds all copies of a run, so that a timeout is reported before systemd kills the program.
 	copyBudget = 100 * time.Minute
-	// maxCopyRetryDelay caps the delay before a failed copy is retried, normally a quarter period.
-	maxCopyRetryDelay = time.Hour
+	// lookTicks is the time between two looks at the destinations. Each costs requests, and all masters look.
+	lookTicks = 3
 )
 
-// scheduledCopier sends one of this master's backups to the configured locations.
-type scheduledCopier struct {
-	ScheduledRun
-	view schedule.View
-	cfg  *tls.Config // with this master's certificate for etcd
-	made backup.Manifest
-
-	mu        sync.Mutex
-	pruneErrs []error // the copy succeeded, but older ones were not removed
-}
-
-// copy sends a backup to the locations not known to have it, and records the result in
-// s. It needs no lock: the backup is recorded, so no other master takes one for this
-// period.
-func (t ScheduledRun) copy(ctx context.Context, view schedule.View, cfg *tls.Config, records *schedule.Records, s *schedule.State, dir string) error {
-	e := backup.Read(dir)
-	if e.Err != nil {
-		return fmt.Errorf("%s: %w", dir, e.Err)
+// sendToDestinations sends each destination the backups that it lacks, as its listing shows them now.
+func (k *tick) sendToDestinations(ctx context.Context) error {
+	held, err := k.holdings(ctx)
+	own, before := restorable.Judge(held).Of(k.history), k.state.Sent
+	if err != nil || len(own) == 0 || len(k.Config.Copies) == 0 {
+		k.state.Sent = nil
+		return err
 	}
-	c := &scheduledCopier{ScheduledRun: t, view: view, cfg: cfg, made: e.Manifest}
-	all, name := c.destinations(), filepath.Base(dir)
-	var missing []snapshot.CopyDestination
-	for _, to := range all {
-		if !s.Sent.At(name, to.Name) {
-			missing = append(missing, to)
-		}
-	}
-	within, cancel := context.WithTimeout(ctx, copyBudget)
-	defer cancel()
-	made, failed := snapshot.SendTo(within, e, missing, func(one snapshot.CopyResult) { phase.Tell(ctx, one.String()) })
-	s.Sent = mergeCopyResults(s.Sent, name, all, made, t.Now())
-	if s.Last != nil && s.Last.Path == dir && s.Last.Host == view.Self.Name {
-		s.Last.Copies = s.Sent.Copies
-	}
-	recording := records.Amend(ctx, schedule.BackupRecord{Host: view.Self.Name, Path: dir, Copies: s.Sent.Copies})
-	if failed != nil {
-		failed.Run = "nothing: the copy is retried automatically; ha-install status INVENTORY shows the result"
-		return errors.Join(append(c.pruneErrs, failed, recording)...)
-	}
-	return errors.Join(append(c.pruneErrs, recording)...)
-}
-
-// mergeCopyResults returns the state of all locations after copies to some of them.
-func mergeCopyResults(before *schedule.Sent, name string, all []snapshot.CopyDestination, made []snapshot.CopyResult, now time.Time) *schedule.Sent {
-	after := &schedule.Sent{Backup: name, Tried: now.UTC()}
-	for _, to := range all {
-		c := schedule.Copy{Place: to.Name}
-		for _, m := range made {
-			if m.Place == to.Name && !before.At(name, to.Name) {
-				c.Err = m.Err
-			}
-		}
-		after.Copies = append(after.Copies, c)
-	}
-	return after
-}
-
-// copyMissing retries the failed or unstarted copies of this master's newest backup. The
-// destination may be back.
-func (t ScheduledRun) copyMissing(ctx context.Context, view schedule.View, cfg *tls.Config, records *schedule.Records, s *schedule.State, own []backup.Entry) error {
-	if len(own) == 0 || len(t.Config.Copies) == 0 {
-		s.Sent = nil
+	newest := own[0].Base
+	all := k.destinations(own)
+	// Half a tick allows for the timer's jitter.
+	if before != nil && before.Backup == newest.Name() && k.now().Sub(before.Tried).Abs() < lookTicks*k.Config.Tick()-k.Config.Tick()/2 {
+		before.Copies = slices.DeleteFunc(before.Copies, func(c schedule.Copy) bool { // those that are no longer configured
+			return !slices.ContainsFunc(all, func(to snapshot.CopyDestination) bool { return to.Name == c.Place })
+		})
 		return nil
 	}
-	name := filepath.Base(own[0].Path)
-	if s.Sent != nil && s.Sent.Backup == name {
-		c := scheduledCopier{ScheduledRun: t, view: view, made: own[0].Manifest}
-		all := c.destinations()
-		s.Sent.Copies = slices.DeleteFunc(s.Sent.Copies, func(at schedule.Copy) bool { // locations that are no longer configured
-			return !slices.ContainsFunc(all, func(to snapshot.CopyDestination) bool { return to.Name == at.Place })
-		})
-		there := func(to snapshot.CopyDestination) bool { return s.Sent.At(name, to.Name) }
-		if !slices.ContainsFunc(all, func(to snapshot.CopyDestination) bool { return !there(to) }) || t.Now().Sub(s.Sent.Tried) < min(t.Config.Every/4, maxCopyRetryDelay) {
-			return nil
-		}
-	}
-	return t.copy(ctx, view, cfg, records, s, own[0].Path)
+	ctx, cancel := context.WithTimeout(ctx, copyBudget)
+	defer cancel()
+	return k.noteResults(newest, parallel.Map(all, func(to snapshot.CopyDestination) sendResult {
+		_, err := to.Send(ctx, newest)
+		return sendResult{to.Name, err}
+	}))
 }
 
-// destinations returns the copy destinations. A location on the masters yields one for each
-// other voter, according to a quorum read of etcd.
-func (c *scheduledCopier) destinations() []snapshot.CopyDestination {
-	var all []snapshot.CopyDestination
-	configured := c.Config.Copies
-	if c.made.Snapshot.Trial {
+type sendResult struct {
+	place string
+	err   error
+}
+
+// noteResults leaves out a destination to which another master is sending, because nothing is known of it yet.
+func (k *tick) noteResults(newest backup.Entry, results []sendResult) error {
+	k.state.Sent = &schedule.Sent{Backup: newest.Name(), Tried: k.now()}
+	failed := &snapshot.CopiesError{
+		Path: newest.Path, Places: len(results), Run: "nothing: the copy is retried automatically; ha-install status INVENTORY shows the result",
+	}
+	var pruning error
+	for _, r := range results {
+		_, onlyPruning := errors.AsType[*relay.PruneError](r.err)
+		c := schedule.Copy{Place: r.place}
+		switch {
+		case errors.Is(r.err, schedule.ErrTaken):
+			continue
+		case onlyPruning:
+			pruning = errors.Join(pruning, r.err)
+		case r.err != nil:
+			c.Err, failed.Failed = r.err.Error(), append(failed.Failed, r.err)
+		}
+		k.state.Sent.Copies = append(k.state.Sent.Copies, c)
+	}
+	if len(failed.Failed) > 0 {
+		return errors.Join(pruning, failed)
+	}
+	return pruning
+}
+
+// destinations returns those of the inventory. A directory on the masters yields one for each other voter, and gets
+// only what this master has taken.
+func (k *tick) destinations(own restorable.Spans) (all []snapshot.CopyDestination) {
+	configured, newest := k.Config.Copies, own[0].Base.Manifest
+	if newest.Snapshot.Trial {
 		configured = onMastersOnly(configured)
 	}
 	for _, to := range configured {
 		at, err := to.Place()
-		if err == nil && at.Scheme == inventory.CopyMasters {
-			for _, v := range c.view.Voters {
-				if v.ID != c.view.Self.ID {
-					all = append(all, snapshot.CopyDestination{Name: to.To + " on " + v.Name, Send: func(ctx context.Context, e backup.Entry) (bool, error) {
-						return c.toMaster(ctx, v, to.To+" on "+v.Name, at.Dir, e)
-					}})
-				}
-			}
+		if err != nil || at.Scheme != inventory.CopyMasters {
+			all = append(all, k.remote(to, own))
 			continue
 		}
-		place := snapshot.CopyLocation{
-			Name: to.To,
-			Open: func(ctx context.Context) (*copies.Place, error) { return openFromMaster(ctx, to) },
-		}
-		all = append(all, snapshot.CopyDestination{Name: to.To, Send: func(ctx context.Context, e backup.Entry) (there bool, err error) {
-			seal, err := c.seal(ctx)
-			if err != nil {
-				return false, err
+		for _, v := range k.others() {
+			if !isCopy(newest, k.view.Self.Name) {
+				all = append(all, k.directoryOn(v, to.To+" on "+v.Name, at.Dir))
 			}
-			err = place.Use(ctx, func(p *copies.Place) (err error) {
-				if there, err = p.Send(ctx, e, seal); err == nil {
-					c.pruneLocation(ctx, p, filepath.Base(e.Path))
-				}
-				return err
-			})
-			return there, err
-		}})
+		}
 	}
 	return all
+}
+
+// directoryOn sends each backup once, because the receiver reads a whole copy that it has already.
+func (k *tick) directoryOn(v schedule.Voter, name, dir string) snapshot.CopyDestination {
+	return snapshot.CopyDestination{Name: name, Send: func(ctx context.Context, e backup.Entry) (bool, error) {
+		if k.state.Sent.At(e.Name(), name) {
+			return true, nil
+		}
+		return false, k.toMaster(ctx, v, name, dir, e)
+	}}
+}
+
+func (k *tick) remote(to templates.ScheduledCopy, own restorable.Spans) snapshot.CopyDestination {
+	place := snapshot.CopyLocation{Name: to.To, Open: func(ctx context.Context) (*copies.Place, error) { return openFromMaster(ctx, to) }}
+	return snapshot.CopyDestination{Name: to.To, Send: func(ctx context.Context, _ backup.Entry) (bool, error) {
+		return false, place.Use(ctx, func(p *copies.Place) error { return k.fill(ctx, p, own) })
+	}}
+}
+
+// fill sends a destination what it lacks, newest first, and then prunes it.
+func (k *tick) fill(ctx context.Context, p *copies.Place, own restorable.Spans) error {
+	there, err := p.Backups(ctx, k.Config.Cluster)
+	if err != nil {
+		return err
+	}
+	lacking := k.lacking(ctx, own, there)
+	if len(lacking) == 0 {
+		return nil
+	}
+	seal, err := k.seal(ctx)
+	if err != nil {
+		return err
+	}
+	turn, sending, err := k.records.TakeSending(ctx, k.view, p.String())
+	if err != nil {
+		return err
+	}
+	defer turn.End(ctx)
+	for _, e := range lacking {
+		if _, err := p.Send(sending, e, seal); err != nil {
+			return err
+		}
+		phase.Tell(ctx, "sent "+e.Name()+" to "+p.String())
+	}
+	return k.pruneDestination(sending, p, lacking[0].Name())
+}
+
+// lacking returns the own backups that the retention would keep at a destination, and that are not complete there.
+func (k *tick) lacking(ctx context.Context, own restorable.Spans, there []backup.Entry) (lacking []backup.Entry) {
+	both := restorable.Holdings{Backups: slices.Clone(there)} // first, so that the judge prefers them
+	for _, s := range own {
+		both.Backups = append(both.Backups, s.Base)
+	}
+	var counted []backup.Entry
+	prunable := k.prunable(ctx)
+	for _, s := range restorable.Judge(both) {
+		if prunable(s.Base.Manifest) {
+			counted = append(counted, s.Base)
+		}
+	}
+	for _, d := range backup.Decide(counted, k.Config.Cluster, k.rule(), k.now(), func(backup.Entry) bool { return true }) {
+		if !d.Remove && slices.ContainsFunc(own, func(s restorable.Span) bool { return s.Base.Path == d.Path }) {
+			lacking = append(lacking, d.Entry)
+		}
+	}
+	return lacking
+}
+
+// prunable selects the copies that retention applies to at a destination. Copies that an operator sent are kept. So
+// are those of another cluster ID: the cluster that this one was restored from may still run.
+func (k *tick) prunable(ctx context.Context) func(backup.Manifest) bool {
+	cas := k.ownCAs(ctx)
+	return func(m backup.Manifest) bool {
+		return m.Scheduled && m.ClusterID == k.view.Cluster && slices.Contains(cas, m.CASHA256)
+	}
+}
+
+// pruneDestination applies the retention at a destination whose new copy was just read back.
+func (k *tick) pruneDestination(ctx context.Context, p *copies.Place, verified string) error {
+	pruned, err := snapshot.PruneAt(ctx, p, k.Config.Cluster, snapshot.PruneOptions{Rule: k.rule(), Now: k.now(), Only: k.prunable(ctx), Verified: verified})
+	for _, one := range pruned {
+		err = errors.Join(err, one.Err)
+	}
+	if err != nil {
+		return &relay.PruneError{Why: err.Error()}
+	}
+	return nil
 }
 
 // openFromMaster opens a location with the configured credentials only, ignoring any
@@ -177,63 +221,29 @@ func openFromMaster(ctx context.Context, to templates.ScheduledCopy) (*copies.Pl
 	return copies.OnServer(ctx, c, config)
 }
 
-// scheduledInSameHistory selects the copies that retention applies to at a destination. Copies that an operator
-// sent are kept. So are those of another history: the cluster that this one was restored from may still run.
-func scheduledInSameHistory(made backup.Manifest) func(backup.Manifest) bool {
-	return func(m backup.Manifest) bool { return m.Scheduled && m.SameHistory(made) }
-}
-
-// scheduledOnSameMasters selects the copies that retention applies to on a master. Those from before a restore in place
-// or a recovery expire too, or they would fill its disk. The directory may be a mount that other hosts share.
-func scheduledOnSameMasters(made backup.Manifest) func(backup.Manifest) bool {
-	return func(m backup.Manifest) bool {
-		return m.Scheduled && m.CASHA256 == made.CASHA256 && (m.SameHistory(made) || m.RanOn(made.PeerAddresses()))
-	}
-}
-
-// pruneLocation applies the retention count at a location whose new copy was just read back.
-func (c *scheduledCopier) pruneLocation(ctx context.Context, p *copies.Place, name string) {
-	pruned, err := snapshot.PruneAt(ctx, p, c.Config.Cluster, snapshot.PruneOptions{
-		Rule: backup.Rule{Keep: c.Config.Keep, Younger: c.Config.KeepFor()}, Now: c.Now(),
-		Only: scheduledInSameHistory(c.made), Verified: name,
-	})
-	for _, one := range pruned {
-		err = errors.Join(err, one.Err)
-	}
-	if err != nil {
-		c.recordPruneError(p.String(), err)
-	}
-}
-
-func (c *scheduledCopier) recordPruneError(place string, err error) {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	c.pruneErrs = append(c.pruneErrs, fmt.Errorf("%s: prune: %w", place, err))
+// copyToOthers copies a backup into the other masters' own directories. It returns why some did not get it.
+func (k *tick) copyToOthers(ctx context.Context, e backup.Entry) []error {
+	failed := parallel.Map(k.others(), func(v schedule.Voter) error { return k.toMaster(ctx, v, "copy to "+v.Name, templates.BackupDir, e) })
+	return slices.DeleteFunc(failed, func(err error) bool { return err == nil })
 }
 
 // toMaster sends the backup to another master, which verifies it and prunes old copies.
-func (c *scheduledCopier) toMaster(ctx context.Context, v schedule.Voter, name, dir string, e backup.Entry) (bool, error) {
-	address, err := receiverAddress(v)
-	if c.Receiver != nil {
-		address, err = c.Receiver(v.Name), nil
+func (k *tick) toMaster(ctx context.Context, v schedule.Voter, name, dir string, e backup.Entry) error {
+	address, err := k.receiverAddress(v)
+	if err == nil {
+		_, err = relay.Send(ctx, address, k.tls, dir, e)
 	}
 	if err != nil {
-		return false, fmt.Errorf("%s: %w", name, err)
+		return fmt.Errorf("%s: %w", name, err)
 	}
-	there, err := relay.Send(ctx, address, c.cfg, dir, e)
-	var pruning *relay.PruneError
-	if errors.As(err, &pruning) {
-		c.recordPruneError(name, errors.New(pruning.Why))
-		err = nil
-	}
-	if err != nil {
-		err = fmt.Errorf("%s: %w", name, err)
-	}
-	return there, err
+	return nil
 }
 
 // receiverAddress returns the address at which a master receives copies, on the IP of its etcd.
-func receiverAddress(v schedule.Voter) (string, error) {
+func (t ScheduledRun) receiverAddress(v schedule.Voter) (string, error) {
+	if t.Receiver != nil {
+		return t.Receiver(v.Name), nil
+	}
 	u, err := url.Parse(v.ClientURL)
 	if err != nil || u.Hostname() == "" {
 		return "", fmt.Errorf("etcd reports an invalid client URL %q", v.ClientURL)
@@ -241,21 +251,19 @@ func receiverAddress(v schedule.Voter) (string, error) {
 	return net.JoinHostPort(u.Hostname(), strconv.Itoa(templates.ReceivePort)), nil
 }
 
-// Receive accepts a copy of another master's backup from conn, if this master is
-// configured to store copies.
+// Receive serves another master on conn: it accepts a copy of a backup, or says what this master can restore.
 func (t ScheduledRun) Receive(ctx context.Context, conn net.Conn) error {
 	cfg, err := t.receiverTLS(ctx)
 	if err != nil {
 		conn.Close()
 		return err
 	}
-	if t.Now == nil {
-		t.Now = time.Now
-	}
 	return relay.Receiver{
-		Cluster: t.Config.Cluster, CASHA256: t.master().CAFingerprint(ctx), Directories: t.Config.ReceivesIn(), Root: t.Root, Spare: backupHeadroom,
+		Cluster: t.Config.Cluster, CASHA256: t.master().CAFingerprint(ctx), Root: t.Root,
+		Directories: append(t.Config.ReceivesIn(), templates.BackupDir), MakeSpace: t.makeSpace, Standing: t.standing,
 		Took: func(ctx context.Context, store backup.Store, e backup.Entry) error {
-			return t.pruneStore(ctx, store, e.Path, scheduledOnSameMasters(e.Manifest))
+			s, _ := schedule.ReadState(t.State) // without its name, this master takes no backup for a copy
+			return t.prune(ctx, store, e, s.Self)
 		},
 	}.Serve(ctx, conn, cfg)
 }

@@ -2,103 +2,75 @@ package autobackup
 
 import (
 	"context"
-	"errors"
 	"fmt"
-	"os"
-	"path/filepath"
+	"slices"
 
 	"github.com/ha-install/ha-install/provision/backup"
 	"github.com/ha-install/ha-install/provision/phase"
-	"github.com/ha-install/ha-install/provision/snapshot"
+	"github.com/ha-install/ha-install/provision/state"
 )
 
-// pruneEarly removes the backups of this cluster that the next backup would displace
-// anyway. It first verifies the ones it keeps, which include the newest intact one. It
-// removes nothing if that would not free enough space.
-func (t ScheduledRun) pruneEarly(ctx context.Context, full *backup.SpaceError) (removed int, err error) {
-	store, ca := backup.In(t.Config.Directory, t.Config.Cluster), t.master().CAFingerprint(ctx)
+// rule is the retention on a master and at each destination.
+func (t ScheduledRun) rule() backup.Rule {
+	return backup.Rule{Keep: t.Config.Keep, Younger: t.Config.KeepFor(), Daily: t.Config.Daily}
+}
+
+func (t ScheduledRun) store() backup.Store { return backup.In(t.Config.Directory, t.Config.Cluster) }
+
+// ownBackups returns the backups in a store that the timer may remove, newest first. Those from before a restore or
+// a rotation of the CAs expire too, or they would fill the disk. Those of an earlier cluster with this name stay.
+// A store for copies may be a mount that other clusters and the operator share.
+func (t ScheduledRun) ownBackups(ctx context.Context, store backup.Store) ([]backup.Entry, error) {
 	all, err := store.List()
-	if err != nil {
-		return 0, err
+	cas := t.ownCAs(ctx)
+	var masters []string
+	if own, _ := t.store().List(); len(own) > 0 { // without any, nothing in a shared store is known to be ours
+		masters = own[0].Manifest.PeerAddresses()
 	}
-	var mine []backup.Entry
-	for _, e := range all {
-		if e.Err == nil && e.Manifest.Cluster == t.Config.Cluster && e.Manifest.CASHA256 == ca {
-			mine = append(mine, e)
-		}
-	}
-	keep := max(t.Config.Keep-1, 1)
-	if len(mine) <= keep || !freesEnough(full, mine[keep:]) {
-		return 0, nil // decided without reading the backups, since every tick gets here
-	}
-	decisions := backup.Decide(mine, t.Config.Cluster, backup.Rule{Keep: keep}, t.Now(), func(e backup.Entry) bool {
-		r, verifying := backup.Verify(ctx, e.Path, backup.Expected{Cluster: t.Config.Cluster, CASHA256: ca})
-		err = errors.Join(err, verifying)
-		return r.Whole
-	})
-	if err != nil {
-		return 0, err
-	}
-	var going []backup.Entry
-	for _, f := range decisions {
-		if f.Remove {
-			going = append(going, f.Entry)
-		}
-	}
-	if !freesEnough(full, going) {
-		return 0, nil
-	}
-	for _, e := range going {
-		if err := store.Remove(e); err != nil {
-			return removed, fmt.Errorf("free space: %w", err)
-		}
-		removed++
-		phase.Tell(ctx, "removed "+e.Path+": a newer backup needs the space")
-	}
-	return removed, nil
+	return slices.DeleteFunc(all, func(e backup.Entry) bool {
+		m := e.Manifest
+		foreign := store != t.store() && (!m.Scheduled || !m.RanOn(masters))
+		return e.Err != nil || m.Cluster != t.Config.Cluster || !slices.Contains(cas, m.CASHA256) || foreign
+	}), err
 }
 
-// freesEnough reports whether removing the backups would free enough space, as far as is known.
-func freesEnough(full *backup.SpaceError, without []backup.Entry) bool {
-	free := full.Free
-	for _, e := range without {
-		free += e.Manifest.Bytes()
-	}
-	return full.Needed == 0 || free >= full.Needed
+// ownCAs returns the fingerprints that the cluster has, and has had.
+func (t ScheduledRun) ownCAs(ctx context.Context) []string {
+	marker, _ := state.ReadMarker(ctx, t.master()) // without it, no former one is known
+	return append(marker.CAs(), t.master().CAFingerprint(ctx))
 }
 
-// prune removes this cluster's backups beyond the retention count. It selects them by CA
-// set, so backups from before a restore expire too.
-func (t ScheduledRun) prune(ctx context.Context, made snapshot.Result) error {
-	return t.pruneStore(ctx, backup.In(t.Config.Directory, t.Config.Cluster), made.Path, func(m backup.Manifest) bool { return m.CASHA256 == made.Manifest.CASHA256 })
+// isCopy reports whether another master than self has taken the backup.
+func isCopy(m backup.Manifest, self string) bool {
+	return m.TakenBy != "" && self != "" && m.TakenBy != self
 }
 
-// pruneStore applies the retention count to the backups for which selected is true. The new
-// backup is verified and always kept. Older ones are checked only by size, so that a run
-// need not read them all.
-func (t ScheduledRun) pruneStore(ctx context.Context, store backup.Store, made string, selected func(backup.Manifest) bool) error {
-	found, err := store.List()
+// prune applies the retention to a store that has just got a verified backup. Older ones are checked only by size, so
+// that a run need not read them all.
+func (t ScheduledRun) prune(ctx context.Context, store backup.Store, newest backup.Entry, self string) error {
+	own, err := t.ownBackups(ctx, store)
 	if err != nil {
 		return err
 	}
-	var all []backup.Entry
-	for _, e := range found {
-		if selected(e.Manifest) {
-			all = append(all, e)
+	var counted []backup.Entry
+	var decisions []backup.PruneDecision
+	for _, e := range own {
+		// A number in the inventory counts each master's own backups, so the copy of another's stays only while it is the newest.
+		if store != t.store() || t.Config.Daily > 0 || !isCopy(e.Manifest, self) {
+			counted = append(counted, e)
+		} else if e.Manifest.Time.Before(newest.Manifest.Time) {
+			decisions = append(decisions, backup.PruneDecision{Entry: e, Remove: true, Why: "it is a copy, and no longer the newest backup"})
 		}
 	}
-	decisions := backup.Decide(all, t.Config.Cluster, backup.Rule{Keep: t.Config.Keep, Younger: t.Config.KeepFor()}, t.Now(), func(e backup.Entry) bool {
-		info, err := os.Stat(filepath.Join(e.Path, backup.SnapshotFile))
-		return err == nil && info.Size() == e.Manifest.Snapshot.Bytes
-	})
-	for _, f := range decisions {
-		if !f.Remove || f.Path == made {
+	decisions = append(decisions, backup.Decide(counted, t.Config.Cluster, t.rule(), t.now(), func(backup.Entry) bool { return true })...)
+	for _, d := range decisions {
+		if !d.Remove || d.Path == newest.Path {
 			continue
 		}
-		if err := store.Remove(f.Entry); err != nil {
+		if err := store.Remove(d.Entry); err != nil {
 			return fmt.Errorf("prune: %w", err)
 		}
-		phase.Tell(ctx, "removed "+f.Path+": "+f.Why)
+		phase.Tell(ctx, "removed "+d.Path+": "+d.Why)
 	}
 	return nil
 }

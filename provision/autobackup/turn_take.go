@@ -18,28 +18,46 @@ import (
 	"github.com/ha-install/ha-install/provision/units"
 )
 
-// takeFreeingSpace takes the backup. If the disk is full, it prunes early and tries once more.
-// Pruning normally follows a new backup, so a full disk would otherwise stay full. freed
-// is a suffix for the run's outcome.
-func (t ScheduledRun) takeFreeingSpace(ctx context.Context, run *phase.Runner, d schedule.Decision, view schedule.View, turn *schedule.Turn, cfg *tls.Config, own []backup.Entry) (note schedule.BackupRecord, made snapshot.Result, freed string, err error) {
-	note, made, err = t.takeOrAdopt(ctx, run, d, view, turn, cfg, own)
-	var full *backup.SpaceError
-	if !errors.As(err, &full) {
-		return note, made, "", err
+// backUp takes a backup, copies it to the other masters and records it. It holds the turn meanwhile, so that none of
+// them takes another for lack of this one.
+func (k *tick) backUp(ctx context.Context, run *phase.Runner, d schedule.Decision) (outcome string, _ error) {
+	if k.view.Holder != "" {
+		return k.view.Holder + " is making the backup of this period", nil
 	}
-	removed, freeing := t.pruneEarly(ctx, full)
-	if freeing != nil || removed == 0 {
-		return note, made, "", errors.Join(err, freeing)
+	turn, working, err := k.records.Take(ctx, k.view)
+	if errors.Is(err, schedule.ErrTaken) {
+		return err.Error(), nil
 	}
-	freed = fmt.Sprintf("the disk was full, so %d of the older backups had to be removed first", removed)
-	if note, made, err = t.takeOrAdopt(ctx, run, d, view, turn, cfg, own); err != nil {
-		return note, made, "", fmt.Errorf("%s: %w", freed, err)
+	if err != nil {
+		return "", err
 	}
-	return note, made, "; " + freed, nil
+	defer turn.End(ctx)
+	setup := k.setup(ctx) // before the backup, which must not be older than the setup that its record names
+	made, err := k.takeOrAdopt(working, run, d, turn)
+	if lost := context.Cause(working); err != nil && errors.Is(lost, schedule.ErrLost) {
+		err = errors.Join(lost, err)
+	}
+	if err != nil {
+		return "", err
+	}
+	alone := k.copyToOthers(working, made)
+	record := k.recordOf(made, d, setup)
+	if err := turn.Record(working, record); err != nil {
+		return "", err
+	}
+	k.state.Recorded, k.state.Last = record.Time, &record
+	if d.Extra {
+		k.state.Healed = k.now()
+		phase.Tell(ctx, "the backup was taken out of turn, because "+d.Why)
+	}
+	for _, err := range alone {
+		phase.Tell(ctx, fmt.Sprintf("%v; that master takes its own backup if fewer than two others have one", err))
+	}
+	return "made " + made.Path + k.lackOfSpace(record.Bytes), k.prune(ctx, k.store(), made, k.view.Self.Name)
 }
 
 // lackOfSpace is a suffix for the run's outcome if etcd's disk now lacks the space for a repair. That refuses no
-// backup, and deletes none that is to be kept: space can be freed before a restore, but a missing backup is lost.
+// backup: space can be freed before a restore, but a missing backup is lost.
 func (t ScheduledRun) lackOfSpace(database int64) string {
 	free, err := diskspace.Free(filepath.Join(t.Root, kubehost.EtcdDir))
 	needed := diskspace.ForRepairs(database)
@@ -51,51 +69,62 @@ func (t ScheduledRun) lackOfSpace(database int64) string {
 }
 
 // takeOrAdopt takes the period's backup, or adopts one that was taken but not recorded.
-func (t ScheduledRun) takeOrAdopt(ctx context.Context, run *phase.Runner, d schedule.Decision, view schedule.View, turn *schedule.Turn, cfg *tls.Config, own []backup.Entry) (schedule.BackupRecord, snapshot.Result, error) {
-	for _, e := range own {
-		if d.Kind != schedule.Adopt || e.Manifest.Time.Before(d.Period) {
+func (k *tick) takeOrAdopt(ctx context.Context, run *phase.Runner, d schedule.Decision, turn *schedule.Turn) (backup.Entry, error) {
+	if d.Kind == schedule.Adopt {
+		if e, found, err := k.unrecorded(ctx, d); found || err != nil {
+			return e, err
+		}
+	}
+	seal, err := k.seal(ctx)
+	if err != nil {
+		return backup.Entry{}, err
+	}
+	members := etcd.NewMembers(k.targets(), nil)
+	defer members.Close()
+	made, err := snapshot.TakeOnMaster(ctx, k.master(), members, k.Config.Cluster, k.Version, snapshot.Options{
+		Directory: k.Config.Directory, Seal: seal, Prefer: k.view.Self.Name, Sure: turn.Held,
+		Room:      func(size int64) error { return k.makeSpace(ctx, k.store(), size) },
+		Scheduled: true, TakenBy: k.view.Self.Name, Extra: d.Extra,
+	}, run)
+	return backup.Entry{Path: made.Path, Manifest: made.Manifest}, err
+}
+
+// unrecorded returns this master's newest intact backup of the period.
+func (k *tick) unrecorded(ctx context.Context, d schedule.Decision) (_ backup.Entry, found bool, _ error) {
+	held, err := k.holdings(ctx)
+	for _, s := range k.takenHere(held) {
+		if s.Base.Manifest.Time.Before(d.Period) {
 			break
 		}
-		r, err := backup.Verify(ctx, e.Path, backup.Expected{Cluster: t.Config.Cluster, CASHA256: t.master().CAFingerprint(ctx)})
-		if err != nil {
-			return schedule.BackupRecord{}, snapshot.Result{}, err
-		}
-		if r.Whole {
-			made := snapshot.Result{Path: e.Path, Manifest: e.Manifest}
-			return backupRecordOf(made, d, view), made, nil
+		if r, err := backup.Verify(ctx, s.Base.Path, backup.Expected{Cluster: k.Config.Cluster}); err != nil || r.Whole {
+			return s.Base, r.Whole, err
 		}
 	}
-	seal, err := t.seal(ctx)
-	if err != nil {
-		return schedule.BackupRecord{}, snapshot.Result{}, err
-	}
-	members := etcd.NewMembers(t.targets(view, cfg), nil)
-	defer members.Close()
-	made, err := snapshot.TakeOnMaster(ctx, t.master(), members, t.Config.Cluster, t.Version, snapshot.Options{
-		Directory: t.Config.Directory, Seal: seal, Spare: backupHeadroom, Prefer: view.Self.Name, Sure: turn.Held, Room: t.Room, Scheduled: true,
-	}, run)
-	return backupRecordOf(made, d, view), made, err
+	return backup.Entry{}, false, err
 }
 
 // targets returns the voters as this master reaches them: its own over loopback, the
 // others at their addresses, all with its own certificate.
-func (t ScheduledRun) targets(view schedule.View, cfg *tls.Config) []etcd.Target {
+func (k *tick) targets() []etcd.Target {
 	var targets []etcd.Target
-	for _, m := range view.Voters {
+	for _, m := range k.view.Voters {
 		target := etcd.Target{
 			Name: m.Name, PeerURL: m.PeerURL, ClientURL: m.ClientURL, RemoteURL: m.ClientURL, Dial: (&net.Dialer{}).DialContext,
-			TLS: func(context.Context) (*tls.Config, error) { return cfg, nil },
+			TLS: func(context.Context) (*tls.Config, error) { return k.tls, nil },
 		}
-		if m.ID == view.Self.ID {
-			target.ClientURL = t.endpoint()
+		if m.ID == k.view.Self.ID {
+			target.ClientURL = k.endpoint()
 		}
 		targets = append(targets, target)
 	}
 	return targets
 }
 
-func backupRecordOf(b snapshot.Result, d schedule.Decision, view schedule.View) schedule.BackupRecord {
-	m := b.Manifest
-	return schedule.BackupRecord{ClusterID: view.Cluster, Period: d.Period, Time: m.Time, Took: m.Took, Host: view.Self.Name, Path: b.Path, From: m.From,
-		Revision: m.Snapshot.Revision, Bytes: m.Snapshot.Bytes, SHA256: m.Snapshot.SHA256, Keys: m.Keys != nil}
+func (k *tick) recordOf(made backup.Entry, d schedule.Decision, setup string) schedule.BackupRecord {
+	record := schedule.RecordOf(made, k.view.Self.Name)
+	record.ClusterID, record.Period, record.Setup = k.view.Cluster, d.Period, setup
+	if d.Extra {
+		record.First = k.view.Last.FirstOfPeriod()
+	}
+	return record
 }

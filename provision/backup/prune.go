@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"slices"
 	"time"
 )
 
@@ -13,6 +14,7 @@ import (
 type Rule struct {
 	Keep    int           // number of intact backups; 0 keeps none by count
 	Younger time.Duration // 0 keeps none by age
+	Daily   int           // the first backup of each day stays, so as to reach back this many days
 }
 
 // PruneDecision says whether to remove a backup, and why.
@@ -34,11 +36,12 @@ func Decide(all []Entry, cluster string, r Rule, now time.Time, whole func(Entry
 // count nor go.
 func DecideAmong(all []Entry, ours func(Manifest) bool, cluster string, r Rule, now time.Time, whole func(Entry) bool) []PruneDecision {
 	fates := make([]PruneDecision, len(all))
-	kept := 0 // intact ones
+	kept, extras := 0, 0 // intact ones. Those that were taken out of turn have a count of their own.
 	for i, e := range all {
 		f := &fates[i]
 		f.Entry = e
-		switch young := r.Younger > 0 && now.Sub(e.Manifest.Time) < r.Younger; {
+		age, none := now.Sub(e.Manifest.Time), kept+extras == 0
+		switch {
 		case e.Err != nil:
 			f.Why = "its manifest is invalid: " + e.Err.Error()
 		case e.Manifest.Cluster != cluster:
@@ -47,16 +50,22 @@ func DecideAmong(all []Entry, ours func(Manifest) bool, cluster string, r Rule, 
 			f.Why = "it was renamed, so it stays until you delete it"
 		case ours != nil && !ours(e.Manifest):
 			f.Why = fmt.Sprintf("it belongs to another history; --history %s prunes that too", e.Manifest.ClusterID)
-		case (kept == 0 || kept < r.Keep) && !whole(e):
+		case (none || kept < r.Keep) && (e.Incomplete != nil || !whole(e)):
 			f.Why = "it is damaged, and newer than the kept backups"
-		case kept < r.Keep:
+		case kept < r.Keep && !e.Manifest.Extra:
 			kept++
 			f.Why = fmt.Sprintf("number %d of %d to keep", kept, r.Keep)
-		case young:
-			kept++
+		case kept < r.Keep && extras < r.Keep:
+			extras++
+			f.Why = "it was taken out of turn, and is newer than the kept backups"
+		case r.Younger > 0 && age < r.Younger:
+			extras++
 			f.Why = "it is younger than " + inDays(r.Younger)
-		case kept == 0:
-			kept++
+		case r.Daily > 0 && age < time.Duration(r.Daily+1)*day && firstOfItsDay(e, all[i+1:]):
+			extras++
+			f.Why = "it is the first of its day"
+		case none:
+			extras++
 			f.Why = "it is the newest intact backup"
 		default:
 			f.Why, f.Remove = "older than the backups to keep", true
@@ -65,9 +74,19 @@ func DecideAmong(all []Entry, ours func(Manifest) bool, cluster string, r Rule, 
 	return fates
 }
 
+const day = 24 * time.Hour
+
+// firstOfItsDay reports whether a backup is complete, and no older one of its history and its day in UTC is.
+func firstOfItsDay(e Entry, older []Entry) bool {
+	return e.Incomplete == nil && !slices.ContainsFunc(older, func(other Entry) bool {
+		sameDay := other.Manifest.Time.Truncate(day).Equal(e.Manifest.Time.Truncate(day))
+		return sameDay && other.Err == nil && other.Incomplete == nil && other.Manifest.SameHistory(e.Manifest)
+	})
+}
+
 // inDays formats d as "14 days" or "36h0m0s".
 func inDays(d time.Duration) string {
-	if day := 24 * time.Hour; d%day == 0 {
+	if d%day == 0 {
 		return fmt.Sprintf("%d days", d/day)
 	}
 	return d.String()
@@ -102,6 +121,11 @@ func (s Store) Remove(e Entry) error {
 	if e.Err != nil {
 		return fmt.Errorf("%s: not removed: %w", e.Path, e.Err)
 	}
+	return s.Discard(e)
+}
+
+// Discard is Remove also for a backup whose manifest is invalid. It is for a copy that is about to be replaced.
+func (s Store) Discard(e Entry) error {
 	lock, err := lockDir(e.Path)
 	if err != nil {
 		return fmt.Errorf("%s: not removed: %w", e.Path, err)

@@ -17,8 +17,11 @@ func SizesIn(dir string) (map[string]int64, error) {
 	sizes := map[string]int64{}
 	for _, e := range entries {
 		info, err := os.Stat(filepath.Join(dir, e.Name()))
-		if errors.Is(err, fs.ErrNotExist) { // it was removed meanwhile
+		switch gone := errors.Is(err, fs.ErrNotExist); {
+		case gone && e.Type() == fs.ModeSymlink:
 			continue
+		case gone: // what has replaced it meanwhile is not among the entries
+			return SizesIn(dir)
 		}
 		if err != nil {
 			return nil, err

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/ha-install/ha-install/provision/backup"
+	"github.com/ha-install/ha-install/provision/internal/restorable"
 )
 
 // Receiver accepts backup copies from other masters.
@@ -20,7 +21,10 @@ type Receiver struct {
 	CASHA256    string   // fingerprint of the cluster's CA set; "" if unknown
 	Directories []string // the allowed destinations
 	Root        string   // prefix for Directories; "" on a master
-	Spare       int64    // bytes that must remain free after a copy
+	// MakeSpace is called before a copy of that size is written. An error refuses the copy.
+	MakeSpace func(ctx context.Context, store backup.Store, size int64) error
+	// Standing judges this master's own backups and log.
+	Standing func(context.Context) (restorable.Standing, error)
 	// Took is called after each verified copy, to apply retention.
 	Took func(context.Context, backup.Store, backup.Entry) error
 }
@@ -44,10 +48,9 @@ func (r Receiver) Serve(ctx context.Context, raw net.Conn, cfg *tls.Config) erro
 	}
 	l := newPeerConn(c)
 	l.setTimeout(idleTimeout)
-	end, err := r.receive(ctx, l)
-	a := answer{Kind: end}
+	a, err := r.reply(ctx, l)
 	if err != nil {
-		if a.Err = err.Error(); end != done {
+		if a.Err = err.Error(); a.Kind != done {
 			a.Kind = refused
 		}
 		a.Err = a.Err[:min(len(a.Err), maxAnswerBytes/8)] // allow for JSON escaping
@@ -64,26 +67,38 @@ func (r Receiver) Serve(ctx context.Context, raw net.Conn, cfg *tls.Config) erro
 	return saying
 }
 
-func (r Receiver) receive(ctx context.Context, l *peerConn) (kind, error) {
+// reply does what the hello asks for, and returns the last answer.
+func (r Receiver) reply(ctx context.Context, l *peerConn) (answer, error) {
 	var h hello
 	if err := l.readJSON(maxHelloBytes, &h); err != nil {
-		return "", err
+		return answer{}, err
 	}
+	if !h.Asks {
+		end, err := r.receive(ctx, l, h)
+		return answer{Kind: end}, err
+	}
+	standing, err := r.Standing(ctx)
+	if err != nil {
+		return answer{}, err
+	}
+	return answer{Kind: done, Standing: &standing}, nil
+}
+
+func (r Receiver) receive(ctx context.Context, l *peerConn, h hello) (kind, error) {
 	m, err := r.checkHello(h)
 	if err != nil {
 		return "", err
 	}
 	store := backup.In(filepath.Join(r.Root, h.Directory), r.Cluster)
 	if e, is := store.Named(backup.Name(m.Time)); is {
-		if err := r.verifyExisting(ctx, e, m); err != nil {
-			return "", err
+		if intact, err := r.keepIfIntact(ctx, store, e, m); intact || err != nil {
+			return there, err
 		}
-		return there, nil
 	}
 	if err := store.SweepOlder(abandonedAfter); err != nil {
 		return "", err
 	}
-	if err := store.CheckSpace(m.Bytes() + r.Spare); err != nil {
+	if err := r.MakeSpace(ctx, store, m.Bytes()); err != nil {
 		return "", err
 	}
 	d, err := store.Receive(m)
@@ -146,19 +161,16 @@ func (r Receiver) checkHello(h hello) (backup.Manifest, error) {
 	return m, nil
 }
 
-// verifyExisting checks that an existing copy is the same backup and is intact.
-func (r Receiver) verifyExisting(ctx context.Context, e backup.Entry, m backup.Manifest) error {
+// keepIfIntact verifies an existing copy, and removes it if it is damaged. Another backup of that name is an error.
+func (r Receiver) keepIfIntact(ctx context.Context, store backup.Store, e backup.Entry, m backup.Manifest) (bool, error) {
 	if e.Err == nil && e.Manifest.Digest != m.Digest {
-		return fmt.Errorf("%s holds another backup; nothing was overwritten", e.Path)
+		return false, fmt.Errorf("%s holds another backup; nothing was overwritten", e.Path)
 	}
 	report, err := backup.Verify(ctx, e.Path, backup.Expected{Cluster: r.Cluster, CASHA256: r.CASHA256})
-	if err == nil {
-		err = report.Err()
+	if err != nil || report.Whole {
+		return report.Whole, err
 	}
-	if err != nil {
-		return fmt.Errorf("%w\nthe existing copy is damaged and was kept; remove %s there to have it sent again", err, e.Path)
-	}
-	return nil
+	return false, store.Discard(e)
 }
 
 func (l *peerConn) receivePart(ctx context.Context, d *backup.Draft, part string, size int64) error {

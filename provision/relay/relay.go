@@ -1,11 +1,12 @@
 // Package relay copies backups between masters over mutual TLS. It trusts etcd's
 // CA, so any sender could already write to etcd. A connection carries one backup,
 // limited to the sizes in its manifest. The copy appears once it is verified. The
-// protocol cannot read or delete anything.
+// protocol cannot read a backup, and deletes none but a damaged copy that it replaces.
 package relay
 
 import (
 	"bufio"
+	"cmp"
 	"context"
 	"crypto/tls"
 	"encoding/json"
@@ -18,6 +19,7 @@ import (
 	"time"
 
 	"github.com/ha-install/ha-install/provision/backup"
+	"github.com/ha-install/ha-install/provision/internal/restorable"
 )
 
 const (
@@ -36,12 +38,16 @@ const (
 type hello struct {
 	Directory string `json:"directory"`
 	Manifest  []byte `json:"manifest"` // the file's raw bytes
+	// Asks is set in place of the other fields, to learn the receiver's standing.
+	Asks bool `json:"asks,omitempty"`
 }
 
 // answer is the receiver's reply, once to the hello and once at the end.
 type answer struct {
 	Kind kind   `json:"kind"`
 	Err  string `json:"error,omitempty"`
+	// Standing is the reply to a hello that asks.
+	Standing *restorable.Standing `json:"standing,omitempty"`
 }
 
 type kind string
@@ -111,31 +117,55 @@ func Send(ctx context.Context, address string, cfg *tls.Config, directory string
 	if err != nil {
 		return false, err
 	}
+	err = talk(ctx, address, cfg, func(l *peerConn) (err error) {
+		there, err = sendBackup(l, hello{Directory: directory, Manifest: manifest}, e)
+		return err
+	})
+	return there, err
+}
+
+// Ask returns what the master at address can restore by itself.
+func Ask(ctx context.Context, address string, cfg *tls.Config) (restorable.Standing, error) {
+	var a answer
+	err := talk(ctx, address, cfg, func(l *peerConn) error {
+		l.setTimeout(handshakeTimeout)
+		if err := l.writeJSON(hello{Asks: true}); err != nil {
+			return err
+		}
+		return l.readJSON(maxAnswerBytes, &a)
+	})
+	if err != nil {
+		return restorable.Standing{}, err
+	}
+	if a.Standing == nil {
+		return restorable.Standing{}, fmt.Errorf("%s: %w", address, &refusal{a.Err})
+	}
+	return *a.Standing, nil
+}
+
+// talk connects to a master for one exchange.
+func talk(ctx context.Context, address string, cfg *tls.Config, exchange func(*peerConn) error) error {
 	host, _, err := net.SplitHostPort(address)
 	if err != nil {
-		return false, err
+		return err
 	}
 	dialer := net.Dialer{Timeout: handshakeTimeout}
 	raw, err := dialer.DialContext(ctx, "tcp", address)
 	if err != nil {
-		return false, err
+		return err
 	}
 	defer raw.Close()
 	defer context.AfterFunc(ctx, func() { raw.Close() })()
 	cfg = cfg.Clone()
 	cfg.ServerName, cfg.NextProtos, cfg.MinVersion = host, []string{protocol}, tls.VersionTLS13
 	c := tls.Client(raw, cfg)
-	if err := handshake(ctx, c); err != nil {
-		return false, fmt.Errorf("%s: %w", address, err)
+	if err = handshake(ctx, c); err == nil {
+		err = exchange(newPeerConn(c))
 	}
-	there, err = sendBackup(newPeerConn(c), hello{directory, manifest}, e)
-	if ctx.Err() != nil {
-		err = ctx.Err()
+	if err = cmp.Or(ctx.Err(), err); err != nil {
+		return fmt.Errorf("%s: %w", address, err)
 	}
-	if err != nil {
-		err = fmt.Errorf("%s: %w", address, err)
-	}
-	return there, err
+	return nil
 }
 
 func sendBackup(l *peerConn, h hello, e backup.Entry) (bool, error) {

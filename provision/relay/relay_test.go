@@ -108,7 +108,7 @@ func listen(t *testing.T, a *authority, change func(*Receiver)) *master {
 	}
 	t.Cleanup(func() { l.Close() })
 	dir := filepath.Join(t.TempDir(), "copies")
-	m := &master{Receiver{Cluster: "prod", CASHA256: "ours", Directories: []string{dir}}, l.Addr().String(), dir, make(chan error, 10)}
+	m := &master{Receiver{Cluster: "prod", CASHA256: "ours", Directories: []string{dir}, MakeSpace: leaving(0)}, l.Addr().String(), dir, make(chan error, 10)}
 	if change != nil {
 		change(&m.Receiver)
 	}
@@ -199,7 +199,7 @@ func TestAMasterRefuses(t *testing.T) {
 		"without room":                    {e, "", 1 << 60, "not enough space"},
 	} {
 		t.Run(name, func(t *testing.T) {
-			m := listen(t, a, func(r *Receiver) { r.Spare = row.room })
+			m := listen(t, a, func(r *Receiver) { r.MakeSpace = leaving(row.room) })
 			dir := row.dir
 			if dir == "" || dir[0] == '+' {
 				dir = m.dir + strings.TrimPrefix(dir, "+")
@@ -264,8 +264,11 @@ func TestExistingCopyIsNotOverwritten(t *testing.T) {
 		t.Errorf("another backup of the name: %v", err)
 	}
 	alter(t, filepath.Join(m.dir, "prod", backup.Name(aday), backup.SnapshotFile))
-	if err := send(e); err == nil || !strings.Contains(err.Error(), "damaged and was kept") {
+	if err := send(e); err != nil {
 		t.Errorf("over a damaged one: %v", err)
+	}
+	if r, err := backup.Verify(t.Context(), filepath.Join(m.dir, "prod", backup.Name(aday)), backup.Expected{}); err != nil || !r.Whole {
+		t.Errorf("the damaged copy was not replaced: %+v, %v", r.Damage, err)
 	}
 }
 
@@ -319,7 +322,7 @@ func TestDroppedConnection(t *testing.T) {
 			t.Fatal(err)
 		}
 		l := newPeerConn(c)
-		if err := l.writeJSON(hello{m.dir, raw}); err != nil {
+		if err := l.writeJSON(hello{Directory: m.dir, Manifest: raw}); err != nil {
 			t.Fatal(err)
 		}
 		if k, err := l.readAnswer(); err != nil || k != send {
@@ -358,7 +361,7 @@ func TestOversizedHelloIsRejected(t *testing.T) {
 
 // The size limits also apply to a forged manifest.
 func TestSizesAreBounded(t *testing.T) {
-	r := Receiver{Cluster: "prod", Directories: []string{"/b"}}
+	r := Receiver{Cluster: "prod", Directories: []string{"/b"}, MakeSpace: leaving(0)}
 	for _, bytes := range []int64{-1, 0, maxPartBytes + 1} {
 		d, err := backup.In(t.TempDir(), "prod").Begin(aday)
 		if err != nil {
@@ -372,8 +375,12 @@ func TestSizesAreBounded(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if _, err := r.checkHello(hello{"/b", data}); err == nil || !strings.Contains(err.Error(), "invalid size") {
+		if _, err := r.checkHello(hello{Directory: "/b", Manifest: data}); err == nil || !strings.Contains(err.Error(), "invalid size") {
 			t.Errorf("%d bytes: %v", bytes, err)
 		}
 	}
+}
+
+func leaving(spare int64) func(context.Context, backup.Store, int64) error {
+	return func(_ context.Context, store backup.Store, size int64) error { return store.CheckSpace(size + spare) }
 }

@@ -42,6 +42,7 @@ type Decision struct {
 	Kind   Kind
 	Period time.Time // start of the current period
 	Why    string
+	Extra  bool // the backup to make is out of turn: its period has one already
 }
 
 // Decide returns what a master should do now. The first master rotates each period, and each

@@ -8,10 +8,12 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/ha-install/ha-install/inventory"
 	"github.com/ha-install/ha-install/inventory/redact"
+	"github.com/ha-install/ha-install/provision/backup"
 	"github.com/ha-install/ha-install/provision/quorum"
 	"github.com/ha-install/ha-install/provision/units"
 	"github.com/ha-install/ha-install/templates"
@@ -22,8 +24,10 @@ type BackupRecord struct {
 	// ClusterID is etcd's cluster ID. A restored cluster has a new ID but the old records.
 	ClusterID quorum.MemberID `json:"clusterID"`
 
-	Period   time.Time     `json:"period"` // start of the period
-	Time     time.Time     `json:"time"`   // start of the backup
+	Period time.Time `json:"period"` // start of the period
+	Time   time.Time `json:"time"`   // start of the backup
+	// First is the start of the period's first backup. It is set only if this one is an extra.
+	First    time.Time     `json:"first,omitzero"`
 	Took     units.Seconds `json:"tookSeconds"`
 	Host     string        `json:"host"` // stores the backup
 	Path     string        `json:"path"`
@@ -34,8 +38,25 @@ type BackupRecord struct {
 	Keys     bool          `json:"keys"`   // the cluster's keys are in it, encrypted
 	// Setup is a digest of the master's keys, CAs and minor version. It is set only with a log of changes.
 	Setup string `json:"setup,omitempty"`
-	// Copies has the result for each copy location; empty until all have finished.
+	// Copies says for each destination whether the backup lies there. Only status sets it.
 	Copies []Copy `json:"copies,omitempty"`
+}
+
+// RecordOf describes a backup that lies on a host. Its period is left to the caller.
+func RecordOf(e backup.Entry, host string) BackupRecord {
+	m := e.Manifest
+	return BackupRecord{
+		ClusterID: m.ClusterID, Time: m.Time, Took: m.Took, Host: host, Path: e.Path, From: m.From,
+		Revision: m.Snapshot.Revision, Bytes: m.Snapshot.Bytes, SHA256: m.Snapshot.SHA256, Keys: m.Keys != nil,
+	}
+}
+
+// FirstOfPeriod returns the start of the first backup in the record's period.
+func (r BackupRecord) FirstOfPeriod() time.Time {
+	if r.First.IsZero() {
+		return r.Time
+	}
+	return r.First
 }
 
 // Copy is the result of copying a backup to one location.
@@ -44,7 +65,10 @@ type Copy struct {
 	Err   string `json:"error,omitempty"` // why the copy failed
 }
 
-// Sent holds the copy results for a master's newest backup.
+// OnMaster reports whether the location is a directory on a master.
+func (c Copy) OnMaster() bool { return strings.HasPrefix(c.Place, string(inventory.CopyMasters)+"://") }
+
+// Sent is what a master found when it last looked whether the destinations have its newest backup, and sent that.
 type Sent struct {
 	Backup string    `json:"backup"` // its name
 	Tried  time.Time `json:"time"`
@@ -59,12 +83,17 @@ func (s *Sent) At(name, place string) bool {
 // State is the result of a master's last schedule check. It is kept in a file, so
 // it is readable while etcd is down.
 type State struct {
-	Since   time.Time `json:"since"` // time of the first check
+	Self string `json:"self,omitempty"` // this master's name in etcd
+	// For is the Subject of the last check that reached etcd, and Since is the first check for it.
+	For     string    `json:"for,omitempty"`
+	Since   time.Time `json:"since"`
 	At      time.Time `json:"time"`
 	Outcome string    `json:"outcome"`         // a sentence
 	Err     string    `json:"error,omitempty"` // why the check or the backup failed
 	// Recorded is the start time of the last backup that this master recorded.
 	Recorded time.Time `json:"recorded,omitzero"`
+	// Healed is when this master last took a backup out of turn.
+	Healed time.Time `json:"healed,omitzero"`
 	// Last is the newest recorded backup, as of the last check that reached etcd.
 	Last *BackupRecord `json:"last,omitempty"`
 	// Sent covers this master's newest backup; nil if none was sent.

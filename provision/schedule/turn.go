@@ -22,6 +22,8 @@ import (
 const (
 	lastKey = "/ha-install/backup/last"
 	turnKey = "/ha-install/backup/turn"
+	// sendingKey is the turn to send backups to the destinations.
+	sendingKey = "/ha-install/backup/sending"
 	// renewalKey is the turn to renew certificates, or to defragment.
 	renewalKey = "/ha-install/certificates/turn"
 )
@@ -132,27 +134,6 @@ func (r *Records) ReadView(ctx context.Context) (View, error) {
 	return v, nil
 }
 
-// Amend adds the copy results to a backup's record, if it is still the newest.
-func (r *Records) Amend(ctx context.Context, n BackupRecord) error {
-	ctx, cancel := context.WithTimeout(clientv3.WithRequireLeader(ctx), callTimeout)
-	defer cancel()
-	got, err := r.client.Get(ctx, lastKey)
-	if err != nil || len(got.Kvs) == 0 {
-		return err
-	}
-	var seen BackupRecord
-	if err := json.Unmarshal(got.Kvs[0].Value, &seen); err != nil || seen.Host != n.Host || seen.Path != n.Path {
-		return nil // a newer backup has replaced it
-	}
-	seen.Copies = n.Copies
-	value, err := json.Marshal(seen)
-	if err != nil {
-		return err
-	}
-	_, err = r.client.Txn(ctx).If(clientv3.Compare(clientv3.ModRevision(lastKey), "=", got.Kvs[0].ModRevision)).Then(clientv3.OpPut(lastKey, string(value))).Commit()
-	return err
-}
-
 // Turn is the lease to take a backup. It expires when the process dies or loses
 // contact with etcd.
 type Turn struct {
@@ -166,6 +147,11 @@ type Turn struct {
 // recorded a backup since v. The returned context ends with the lease.
 func (r *Records) Take(ctx context.Context, v View) (*Turn, context.Context, error) {
 	return r.take(ctx, turnKey, turnTTL, v, clientv3.Compare(clientv3.ModRevision(lastKey), "=", v.rev))
+}
+
+// TakeSending is Take for the turn to send backups to the destinations. Several masters hold each backup, and one upload is enough.
+func (r *Records) TakeSending(ctx context.Context, v View, destination string) (*Turn, context.Context, error) {
+	return r.take(ctx, sendingKey+"/"+destination, turnTTL, v)
 }
 
 // TakeRenewal is Take for the turn to renew certificates. Backups go on beside it.

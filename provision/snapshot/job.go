@@ -45,7 +45,7 @@ func newJob(of Source, members *etcd.Members, cluster, version string, o Options
 	return &job{
 		Source: of, members: members, options: o,
 		store: backup.In(o.Directory, cluster), began: time.Now(),
-		manifest: backup.Manifest{Cluster: cluster, Program: version, Scheduled: o.Scheduled},
+		manifest: backup.Manifest{Cluster: cluster, Program: version, Scheduled: o.Scheduled, TakenBy: o.TakenBy, Extra: o.Extra},
 	}
 }
 
@@ -134,7 +134,7 @@ func (b *job) checkFreeSpace(dbSize int64) error {
 	if room == nil {
 		room = b.store.CheckSpace
 	}
-	return room(backupSpaceNeeded(dbSize) + b.options.Spare)
+	return room(backupSpaceNeeded(dbSize))
 }
 
 // backupSpaceNeeded estimates the bytes needed to back up a database of dbSize bytes.

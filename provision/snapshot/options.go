@@ -16,14 +16,15 @@ type Options struct {
 	Copies       CopyOptions // where to send copies
 	// LeaveOnMasters leaves the backup before a change on the masters, instead of fetching it at the end of the run.
 	LeaveOnMasters bool
-	// Spare is the number of bytes to leave free for other users of the disk.
-	Spare int64
-	// Room replaces the free space check in tests.
+	// Room replaces the check for free space. It gets the bytes that the backup needs.
 	Room func(needed int64) error
 	// Prefer names the host to snapshot first, if its member is a healthy follower.
 	Prefer string
 	// Scheduled marks the backup as scheduled in its manifest.
 	Scheduled bool
+	// TakenBy and Extra go into the manifest of a scheduled backup.
+	TakenBy string
+	Extra   bool
 	// Sure, if set, runs just before the backup is committed. An error discards the backup.
 	Sure func(context.Context) error
 }

@@ -34,7 +34,7 @@ func (st *Status) conclude(seen *facts.Cluster) {
 	v := judge.Cluster(seen)
 	st.State, st.Operations, st.Zones = v.State, v.Operations, v.Zones
 	st.Problems, st.Warnings, st.Thresholds = v.Problems, v.Warnings, v.Crossed
-	st.Backups = (*ScheduledBackups)(v.Backups)
+	st.Backups = publishBackups(v.Backups)
 	st.MovedAside = movedAside(seen)
 	st.ChangeLog = each(v.ChangeLog, publishSafeChange)
 	st.Causes = each(advise.Causes(seen, v), publishCause)

@@ -175,10 +175,12 @@ type ScheduledBackups struct {
 	Every   units.Seconds `json:"everySeconds"`
 	Cron    string        `json:"cron,omitempty"` // the schedule, if it is a cron expression; Every is then the longest gap
 	Masters []string      `json:"masters"`        // that have the timer
-	// Newest is the latest recorded backup, or nil. It is stored on the master that it names
-	// and at each copy location without an error.
+	// Newest is the backup from which the masters that answer reach the newest moment, or nil. It lies on the master that
+	// it names, and at each of its copies that has no error.
 	Newest *schedule.BackupRecord `json:"newest,omitempty"`
 	Age    units.Seconds          `json:"ageSeconds,omitempty"` // of Newest
+	// Places says what the masters together, and each destination alone, can restore now.
+	Places []Place `json:"places"`
 }
 
 // Change is a difference between two consecutive status reports.

@@ -124,11 +124,14 @@ func (r *recorders) files() map[string][]byte {
 
 // logFiles leaves out the logs that were moved aside.
 func logFiles(t *testing.T, dir string) []string {
-	files, err := filepath.Glob(filepath.Join(dir, "prod", "log", "*-", "*", "*.log*"))
+	files, err := filepath.Glob(filepath.Join(dir, "prod", "log", "*", "*", "*.log*"))
 	if err != nil {
 		t.Fatal(err)
 	}
-	return slices.DeleteFunc(files, func(file string) bool { return strings.HasSuffix(file, ".part") })
+	return slices.DeleteFunc(files, func(file string) bool {
+		history := filepath.Base(filepath.Dir(filepath.Dir(file)))
+		return strings.HasSuffix(file, ".part") || strings.Contains(history, ".")
+	})
 }
 
 func putFiles(t *testing.T, dir string, files map[string][]byte) {

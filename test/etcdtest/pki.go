@@ -22,9 +22,9 @@ import (
 // pki is a CA with one server certificate, as kubeadm makes them (127.0.0.1
 // and localhost among the names), and one client certificate.
 type pki struct {
-	ca, cert, key string // files
-	clientCert    tls.Certificate
-	pool          *x509.CertPool
+	ca, caKey, cert, key string // files
+	clientCert           tls.Certificate
+	pool                 *x509.CertPool
 }
 
 func newPKI(t testing.TB) pki {
@@ -45,6 +45,11 @@ func newPKI(t testing.TB) pki {
 		t.Fatal(err)
 	}
 	writePEM(t, p.key, "EC PRIVATE KEY", der)
+	if der, err = x509.MarshalECPrivateKey(caKey); err != nil {
+		t.Fatal(err)
+	}
+	p.caKey = filepath.Join(dir, "ca.key")
+	writePEM(t, p.caKey, "EC PRIVATE KEY", der)
 	clientKey, clientDER := issue(t, "kube-etcd-healthcheck-client", ca, caKey)
 	p.clientCert = tls.Certificate{Certificate: [][]byte{clientDER}, PrivateKey: clientKey}
 	return p
@@ -78,6 +83,7 @@ func issue(t testing.TB, name string, ca *x509.Certificate, caKey *ecdsa.Private
 	signer := caKey
 	if ca == nil {
 		c.IsCA, c.BasicConstraintsValid, c.KeyUsage = true, true, x509.KeyUsageCertSign
+		c.NotAfter = time.Now().AddDate(10, 0, 0) // a CA set is refused shortly before its end
 		ca, signer = c, key
 	}
 	der, err := x509.CreateCertificate(rand.Reader, c, ca, &key.PublicKey, signer)

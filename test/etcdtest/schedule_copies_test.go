@@ -4,89 +4,82 @@ import (
 	"context"
 	"errors"
 	"net"
-	"os"
 	"path/filepath"
 	"slices"
 	"strings"
-	"sync"
 	"testing"
 	"time"
 
+	"github.com/ha-install/ha-install/inventory"
+	"github.com/ha-install/ha-install/provision/autobackup"
 	"github.com/ha-install/ha-install/provision/backup"
+	"github.com/ha-install/ha-install/provision/copies"
 	"github.com/ha-install/ha-install/provision/phase"
 	"github.com/ha-install/ha-install/provision/schedule"
+	"github.com/ha-install/ha-install/provision/sshconn"
 	"github.com/ha-install/ha-install/templates"
 	"github.com/ha-install/ha-install/test/sshd"
 )
 
 const copyDir = "/var/backups/ha-install"
 
-// copied is a schedule that copies backups to an SFTP server and to the other masters. Each
-// master listens as under socket activation.
+// copied is a schedule that copies backups to an SFTP server and to a directory on the other masters.
 type copied struct {
 	*turns
 	at   string // the directory on the server
 	sftp string // its URL
-
-	mu   sync.Mutex
-	deaf map[string]bool // unreachable masters
 }
 
 func copiesOf(t *testing.T, c *Cluster, server *sshd.Server) *copied {
 	t.Helper()
 	at := t.TempDir()
-	s := &copied{turns: scheduleOf(t, c), at: at, sftp: "sftp://backup@nas" + at, deaf: map[string]bool{}}
+	s := &copied{turns: scheduleOf(t, c), at: at, sftp: "sftp://backup@nas" + at}
+	s.withKeys()
 	known := server.KnownHosts(t)
-	address := map[string]string{}
-	for _, m := range c.Members {
-		turn := s.of[m.Name]
-		for name, from := range map[string]string{"server.crt": c.pki.cert, "server.key": c.pki.key} {
-			content, err := os.ReadFile(from)
-			if err == nil {
-				err = os.WriteFile(filepath.Join(turn.Root, templates.PKIDir, "etcd", name), content, 0o600)
-			}
-			if err != nil {
-				t.Fatal(err)
-			}
-		}
+	s.configure(func(turn *autobackup.ScheduledRun) {
 		turn.Config.Copies = []templates.ScheduledCopy{
 			{To: s.sftp, Server: &templates.CopyServer{Address: server.Host(), Port: server.Port(), User: "backup", IdentityFiles: []string{server.KeyFile}, KnownHosts: known}},
 			{To: "masters://" + copyDir},
 		}
-		turn.Receiver = func(name string) string { return address[name] }
-		s.of[m.Name] = turn
-		l, err := net.Listen("tcp", "127.0.0.1:0")
-		if err != nil {
-			t.Fatal(err)
-		}
-		t.Cleanup(func() { l.Close() })
-		address[m.Name] = l.Addr().String()
-		go s.receive(l, m.Name)
-	}
+	})
 	return s
 }
 
-func (s *copied) receive(l net.Listener, name string) {
-	for {
-		conn, err := l.Accept()
-		if err != nil {
-			return
-		}
-		s.mu.Lock()
-		deaf := s.deaf[name]
-		s.mu.Unlock()
-		if deaf {
-			conn.Close()
+// onServer returns the names of the intact copies on the server, newest first.
+func (s *copied) onServer() (names []string) {
+	s.t.Helper()
+	p := s.place()
+	defer p.Close()
+	all, err := p.List(bg, "prod")
+	if err != nil {
+		s.t.Fatal(err)
+	}
+	for _, c := range all {
+		if err := c.Check(bg); err != nil {
+			s.t.Error(err)
 			continue
 		}
-		go func() { _ = s.of[name].Receive(bg, conn) }()
+		names = append(names, filepath.Base(c.Dir))
 	}
+	return names
 }
 
-func (s *copied) hear(name string, hears bool) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	s.deaf[name] = !hears
+func (s *copied) place() *copies.Place {
+	s.t.Helper()
+	p, err := s.open(bg)
+	if err != nil {
+		s.t.Fatal(err)
+	}
+	return p
+}
+
+// open connects to the server as the operator's machine does.
+func (s *copied) open(ctx context.Context) (*copies.Place, error) {
+	to := s.of["cp-1"].Config.Copies[0].Server
+	return copies.OnServer(ctx, inventory.BackupCopy{To: s.sftp}, sshconn.Config{
+		Name: s.sftp, Address: to.Address, Port: to.Port, User: to.User, IdentitiesOnly: true, KnownHosts: []string{to.KnownHosts},
+		IdentityFiles: []sshconn.Identity{{Path: to.IdentityFiles[0], Required: true}},
+	})
 }
 
 // validCopies returns the names of the valid copies in a directory, newest first.
@@ -152,19 +145,15 @@ func TestScheduledBackupsAreCopied(t *testing.T) {
 	if err == nil || !strings.Contains(err.Error(), "1 of 3 copies") || !strings.Contains(err.Error(), onThree) {
 		t.Errorf("with an unreachable master: %v", err)
 	}
-	if !slices.Contains(validCopies(t, s.at), name) || !slices.Equal(s.onMaster("cp-2"), []string{name}) || len(s.onMaster("cp-3")) != 0 || len(s.onMaster("cp-1")) != 0 {
-		t.Errorf("%s lies at %q, %q, %q", name, validCopies(t, s.at), s.onMaster("cp-2"), s.onMaster("cp-3"))
+	if !slices.Contains(s.onServer(), name) || !slices.Equal(s.onMaster("cp-2"), []string{name}) || len(s.onMaster("cp-3")) != 0 || len(s.onMaster("cp-1")) != 0 {
+		t.Errorf("%s lies at %q, %q, %q", name, s.onServer(), s.onMaster("cp-2"), s.onMaster("cp-3"))
 	}
 	st := s.state("cp-1")
 	if st.Err == "" || st.Sent == nil || st.Sent.Backup != name || !st.Sent.At(name, s.sftp) || st.Sent.At(name, onThree) || len(st.Sent.Copies) != 3 {
 		t.Errorf("%+v", st.Sent)
 	}
-	// Every master knows which locations have the backup, even without the original.
-	if _, err := s.take("cp-2"); err != nil {
-		t.Error(err)
-	}
-	if last := s.state("cp-2").Last; last == nil || last.Host != "cp-1" || len(last.Copies) != 3 || last.Copies[2].Place != onThree || last.Copies[2].Err == "" {
-		t.Errorf("on record: %+v", last)
+	if outcome, err := s.take("cp-3"); err != nil || len(s.backupNames("cp-3")) != 0 {
+		t.Errorf("two masters have the backup, and the third takes another: %q, %v", outcome, err)
 	}
 	// There is no immediate retry, and successful copies stay recorded.
 	s.hear("cp-3", true)
@@ -199,7 +188,7 @@ func TestScheduledBackupsAreCopied(t *testing.T) {
 		}
 		names = append([]string{name}, names...)
 	}
-	if at := validCopies(t, s.at); len(at) != 3 || !slices.Equal(at[:2], names[:2]) || at[2] != filepath.Base(theirs) {
+	if at := s.onServer(); len(at) != 3 || !slices.Equal(at[:2], names[:2]) || at[2] != filepath.Base(theirs) {
 		t.Errorf("the server keeps %q of %q, and %s of an operator", at, names, filepath.Base(theirs))
 	}
 	if at := s.onMaster("cp-3"); !slices.Equal(at, names[:2]) {
@@ -207,6 +196,12 @@ func TestScheduledBackupsAreCopied(t *testing.T) {
 	}
 	if at := s.onMaster("cp-1"); len(at) != 1 {
 		t.Errorf("cp-1 keeps %q, cp-2 has made one", at)
+	}
+	// In its own directory, each master keeps two of its own, and the copy of the newest.
+	for master, want := range map[string][]string{"cp-1": names[:2], "cp-2": {names[0], names[2]}, "cp-3": names[:1]} {
+		if got := s.backupNames(master); !slices.Equal(got, want) {
+			t.Errorf("%s keeps %q, want %q", master, got, want)
+		}
 	}
 }
 

@@ -18,11 +18,10 @@ func TestARestoredClusterSparesTheCopiesOfItsOrigin(t *testing.T) {
 	c.Ready(m)
 	c.history(t, false)
 	s := copiesOf(t, c, sshd.New(t, sshd.Options{}))
-	s.mark("cp-1", "ca")
 	var production []string
 	for hours := range 3 {
 		path, _ := takeAs(t, c, m, s.at, time.Now().Add(-time.Duration(1+hours)*time.Hour), func(m *backup.Manifest) {
-			m.ClusterID, m.CASHA256, m.Scheduled = 0xbefe, "ca", true
+			m.ClusterID, m.CASHA256, m.Scheduled = 0xbefe, s.ca, true
 		})
 		production = append(production, filepath.Base(path))
 	}
@@ -34,7 +33,7 @@ func TestARestoredClusterSparesTheCopiesOfItsOrigin(t *testing.T) {
 		}
 		own = slices.Insert(own, 0, name)
 	}
-	if got, want := validCopies(t, s.at), slices.Concat(own[:2], production); !slices.Equal(got, want) {
+	if got, want := s.onServer(), slices.Concat(own[:2], production); !slices.Equal(got, want) {
 		t.Errorf("the destination has %q, want %q", got, want)
 	}
 }

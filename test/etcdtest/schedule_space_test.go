@@ -1,96 +1,97 @@
 package etcdtest
 
 import (
+	"fmt"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 	"time"
 
+	"github.com/ha-install/ha-install/provision/autobackup"
 	"github.com/ha-install/ha-install/provision/backup"
 	"github.com/ha-install/ha-install/provision/schedule"
 )
 
-// disk is full once it holds a given number of backups.
-type disk struct {
-	dir   string
-	holds int
-	mute  bool // it does not report free space
-}
-
-func (d disk) room(needed int64) error {
-	all, err := backup.In(d.dir, "prod").List()
-	if err != nil || len(all) < d.holds {
-		return err
-	}
-	full := &backup.SpaceError{Dir: d.dir}
-	if !d.mute {
-		full.Needed, full.Free = needed, needed
-		for _, e := range all[d.holds-1:] {
-			full.Free -= e.Manifest.Bytes()
+// diskFor returns a disk of 100 GB on which the kubelet evicts pods as soon as it holds more backups than that.
+// plenty is free beyond what the kubelet needs, even then.
+func diskFor(t *testing.T, dir string, backups int, plenty int64) func() (free, total int64) {
+	return func() (free, total int64) {
+		all, err := backup.In(dir, "prod").List()
+		if err != nil || len(all) == 0 {
+			t.Error(all, err)
+			return 0, 0
 		}
+		each := all[0].Manifest.Bytes()
+		return 15e9 + plenty + int64(backups-len(all))*each + each/2, 100e9
 	}
-	return &backup.LocalError{Err: full}
 }
 
-// The retained backups fill the disk, so one must go before the next fits.
+// The retained backups fill the disk, so some must go before the next fits.
 func TestBackupFreesSpaceOnAFullDisk(t *testing.T) {
 	t.Parallel()
 	c := Start(t, 1)
 	m := c.Connect()
 	c.Ready(m)
 	c.history(t, false)
-	const full, went = "not enough space for a backup in", "the disk was full, so 1 of the older backups had to be removed first"
+	for i := range 4 { // so that the database outweighs the margin of a backup's estimate
+		if _, err := c.client(t).Put(bg, fmt.Sprint("/large/", i), strings.Repeat("x", 1<<20)); err != nil {
+			t.Fatal(err)
+		}
+	}
 	for _, row := range []struct {
-		name    string
-		keep    int
-		there   int
-		damaged int // how many of the newest have a flipped bit
-		disk    disk
-		made    bool
-		want    string // of the outcome, or the error
-		left    int
+		name        string
+		keep, daily int
+		there       int
+		damaged     int // how many of the newest have a flipped bit
+		holds       int
+		plenty      int64
+		made        bool
+		left        []int // of those that were there, counted from the oldest
 	}{
-		{"the oldest is removed", 3, 3, 0, disk{holds: 3}, true, went, 3},
-		{"valid backups are kept before damaged ones", 2, 3, 1, disk{mute: true}, false, went + ": ", 2},
-		{"the last one is never removed", 1, 1, 0, disk{holds: 1}, false, full, 1},
-		{"retained backups are not removed", 3, 2, 0, disk{holds: 2}, false, full, 2},
-		{"nor of few", 3, 1, 0, disk{holds: 1}, false, full, 1},
-		{"none is removed if that would not help", 3, 3, 0, disk{holds: 1}, false, full, 3},
+		{"the oldest is removed", 3, 0, 3, 0, 3, 0, true, []int{2, 1}},
+		{"valid backups are kept before damaged ones", 2, 0, 3, 1, 3, 0, true, []int{2}},
+		{"the last one is never removed", 1, 0, 1, 0, 1, 0, false, []int{0}},
+		{"retained backups are not removed", 3, 0, 2, 0, 2, 0, false, []int{1, 0}},
+		{"nor of few", 3, 0, 1, 0, 1, 0, false, []int{0}},
+		{"a disk that others have filled gets no fuller", 3, 0, 3, 0, -9, 0, true, []int{2, 1}},
+		{"the default thins out, and still reaches back", 7, 7, 4, 0, 4, 0, true, []int{3, 2, 0}},
+		{"it does so before the space for a repair is gone", 7, 7, 4, 0, 3, 1 << 30, true, []int{3, 0}},
+		{"it keeps all where there is space", 7, 7, 4, 0, 9, 1 << 30, true, []int{3, 2, 1, 0}},
 	} {
 		t.Run(row.name, func(t *testing.T) {
 			s := scheduleOf(t, c)
-			turn := s.of["cp-1"]
-			row.disk.dir = turn.Config.Directory
-			turn.Config.Keep, turn.Room = row.keep, row.disk.room
-			s.of["cp-1"] = turn
+			dir := s.of["cp-1"].Config.Directory
+			s.configure(func(turn *autobackup.ScheduledRun) {
+				turn.Config.Keep, turn.Config.Daily, turn.Disk = row.keep, row.daily, diskFor(t, dir, row.holds, row.plenty)
+			})
 			now := s.now
 			s.now = now.Add(s.every - time.Minute)
-			newestWhole := ""
-			for i := range row.there { // from the oldest
-				path, _ := takeAs(t, c, m, turn.Config.Directory, now.Add(time.Duration(i-9)*s.every), func(*backup.Manifest) {})
-				if i < row.there-row.damaged {
-					newestWhole = path
-				} else {
+			var there []string
+			for i := range row.there {
+				path, _ := takeAs(t, c, m, dir, now.Add(time.Duration(i-9)*s.every), func(*backup.Manifest) {})
+				if there = append(there, filepath.Base(path)); i >= row.there-row.damaged {
 					flip(t, filepath.Join(path, backup.SnapshotFile))
 				}
 			}
 			outcome, err := s.take("cp-1")
-			said := outcome
-			if err != nil {
-				said = err.Error()
+			path, made := strings.CutPrefix(outcome, "made ")
+			if made != row.made || !made && !strings.Contains(fmt.Sprint(err), "not enough space for a backup in") {
+				t.Errorf("%q, %v", outcome, err)
 			}
-			if strings.HasPrefix(outcome, "made ") != row.made || !strings.Contains(said, row.want) {
-				t.Errorf("%q, want %q", said, row.want)
+			if state, unread := schedule.ReadState(s.of["cp-1"].State); unread != nil || state.Outcome != outcome || (state.Err == "") != (err == nil) {
+				t.Errorf("the state says %+v, %v", state, unread)
 			}
-			if state, err := schedule.ReadState(turn.State); err != nil || state.Outcome+state.Err != said {
-				t.Errorf("the state says %+v, %v", state, err)
+			var want []string
+			if made {
+				want = append(want, filepath.Base(path))
 			}
-			if left := s.backupNames("cp-1"); len(left) != row.left {
-				t.Errorf("left: %q, want %d", left, row.left)
+			for _, i := range row.left {
+				want = append(want, there[i])
 			}
-			if backup.Read(newestWhole).Err != nil {
-				t.Errorf("the newest valid backup, %s, is gone", newestWhole)
+			if left := s.backupNames("cp-1"); !slices.Equal(left, want) {
+				t.Errorf("left: %q, want %q", left, want)
 			}
 			// All rows share the cluster, so clear the record of the last backup.
 			if _, err := c.client(t).Delete(bg, "/ha-install/backup/last"); err != nil {

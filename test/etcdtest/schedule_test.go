@@ -12,6 +12,8 @@ import (
 	"testing"
 	"time"
 
+	"filippo.io/age"
+
 	"github.com/ha-install/ha-install/provision/autobackup"
 	"github.com/ha-install/ha-install/provision/backup"
 	"github.com/ha-install/ha-install/provision/phase"
@@ -27,12 +29,18 @@ type turns struct {
 	now   time.Time
 	every time.Duration
 	of    map[string]autobackup.ScheduledRun
+
+	mu   sync.Mutex
+	deaf map[string]bool // masters whose port for copies is closed
+	// These are set by withKeys.
+	ca      string
+	openers []age.Identity
 }
 
 func scheduleOf(t *testing.T, c *Cluster) *turns {
 	t.Helper()
 	every := time.Hour
-	s := &turns{t: t, c: c, now: time.Now().UTC().Truncate(every), every: every, of: map[string]autobackup.ScheduledRun{}}
+	s := &turns{t: t, c: c, now: time.Now().UTC().Truncate(every), every: every, of: map[string]autobackup.ScheduledRun{}, deaf: map[string]bool{}}
 	key, err := x509.MarshalECPrivateKey(c.pki.clientCert.PrivateKey.(*ecdsa.PrivateKey))
 	if err != nil {
 		t.Fatal(err)
@@ -53,10 +61,11 @@ func scheduleOf(t *testing.T, c *Cluster) *turns {
 		writePEM(t, filepath.Join(dir, "healthcheck-client.crt"), "CERTIFICATE", c.pki.clientCert.Certificate[0])
 		writePEM(t, filepath.Join(dir, "healthcheck-client.key"), "EC PRIVATE KEY", key)
 		s.of[m.Name] = autobackup.ScheduledRun{
-			Config: templates.BackupConfig{Cluster: "prod", Every: every, Keep: 2, Directory: filepath.Join(root, "backups")},
+			Config: templates.BackupConfig{Cluster: "prod", Every: every, Keep: 2, Directory: filepath.Join(root, templates.BackupDir)},
 			State:  filepath.Join(root, "state.json"), Root: root, Endpoint: m.ClientURL, Now: func() time.Time { return s.now },
 		}
 	}
+	s.listen()
 	return s
 }
 
@@ -88,10 +97,10 @@ func (s *turns) all(names ...string) map[string]string {
 	return said
 }
 
-// countValid counts the valid backups on all masters.
+// countValid counts the different backups on all masters, and fails for an invalid one.
 func (s *turns) countValid() int {
 	s.t.Helper()
-	n := 0
+	seen := map[string]bool{}
 	for name, turn := range s.of {
 		all, err := backup.In(turn.Config.Directory, "prod").List()
 		if err != nil {
@@ -102,13 +111,13 @@ func (s *turns) countValid() int {
 			if err != nil || !r.Whole {
 				s.t.Errorf("%s: %+v: %v", name, r, err)
 			}
-			n++
+			seen[e.Manifest.Digest] = true
 		}
 		if left, _ := filepath.Glob(filepath.Join(turn.Config.Directory, "prod", ".*")); len(left) > 0 {
 			s.t.Errorf("%s: left behind: %q", name, left)
 		}
 	}
-	return n
+	return len(seen)
 }
 
 func made(said map[string]string) (names []string) {
@@ -137,8 +146,8 @@ func TestEachPeriodHasOneBackup(t *testing.T) {
 	}
 	for name, turn := range s.of {
 		state, err := schedule.ReadState(turn.State)
-		if err != nil || state.Err != "" || state.Last == nil || state.Last.Host != first[0] {
-			t.Errorf("%s knows %+v, %v", name, state, err)
+		if err != nil || state.Err != "" || state.Last == nil || state.Last.Host != first[0] || len(s.backupNames(name)) != 1 {
+			t.Errorf("%s has %q, and knows %+v, %v", name, s.backupNames(name), state, err)
 		}
 	}
 	// One master is down at its turn. The next takes over only after the grace time.

@@ -11,14 +11,15 @@ import (
 	"strings"
 
 	"github.com/ha-install/ha-install/provision/host"
+	"github.com/ha-install/ha-install/provision/schedule"
 	"github.com/ha-install/ha-install/provision/snapshot"
 )
 
 func snapshotFiles() Claim {
 	return Claim{
 		"a master saves and reads a snapshot, lists it, and continues a file that it receives",
-		[]string{"sh ... snapshot-survey", "sh ... snapshot-inspect", "sh ... snapshot-progress"}, saveAndReceive,
-		"saved true, whole true, draft true, committed done, sent done, idle 0, part 0 then 2, " +
+		[]string{"sh ... snapshot-survey", "sh ... snapshot-inspect", "sh ... snapshot-progress", "sh ... ha-install-holdings"}, saveAndReceive,
+		"saved true, whole true, draft true, committed done, held true, sent done, idle 0, part 0 then 2, " +
 			"wrong sum exit 43, accepted done text, linked done text, removed false",
 	}
 }
@@ -61,6 +62,8 @@ func saveAndReceive(ctx context.Context, s *Scene) string {
 	}
 	whole := found["database"] == found["trailer"] && found["revision"] != "" && found["member"] != ""
 	all := fmt.Sprintf("saved %t, whole %t, draft %t, committed %s", size == found["size"], whole, listed(), ends("commit", draft, store+"/"+name))
+	held := ask(schedule.HoldingsScript, "ha-install-holdings", store)
+	all += fmt.Sprintf(", held %t", strings.Contains(held, "file "+size+" "+name+"/snapshot.db\n"))
 	_, err := do(nil, io.Discard, "send", store+"/"+name+"/snapshot.db", "4096")
 	idle, _, _ := strings.Cut(ask(snapshot.MeasureScript, "snapshot-progress", store), "\n")
 	all += fmt.Sprintf(", sent %s, idle %s, part %s", seen(err), idle, firstWord("begin", file, "4"))

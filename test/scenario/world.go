@@ -29,6 +29,7 @@ import (
 	"github.com/ha-install/ha-install/provision/reboot"
 	"github.com/ha-install/ha-install/provision/recovery"
 	"github.com/ha-install/ha-install/provision/renew"
+	"github.com/ha-install/ha-install/provision/schedule"
 	"github.com/ha-install/ha-install/provision/session"
 	"github.com/ha-install/ha-install/provision/snapshot"
 	"github.com/ha-install/ha-install/provision/state"
@@ -85,6 +86,7 @@ func NewWorld(t testing.TB, c *inventory.Cluster) *sim.World {
 	w.Script(haproxy.EnableScript, func(h *sim.Host, args []string) ([]byte, error) { return h.Enable(args) })
 	w.Talk(controlplane.PauseAPIServerScript, func(h *sim.Host, args []string, in io.Reader, out io.Writer) error { return h.Hold(args[1], in, out) })
 	w.Script(status.HostProbeScript, func(h *sim.Host, args []string) ([]byte, error) { return h.StatusProbe(args), nil })
+	w.Script(schedule.HoldingsScript, (*sim.Host).Holdings)
 	w.Script(status.ScheduleStatusScript, func(h *sim.Host, args []string) ([]byte, error) { return h.Schedule(args), nil })
 	w.Script(status.CertificatesScript, func(h *sim.Host, args []string) ([]byte, error) { return h.Certificates(args), nil })
 	w.Script(versions.Script, func(h *sim.Host, args []string) ([]byte, error) { return h.Versions(args), nil })

@@ -117,6 +117,11 @@ func List(ctx context.Context, at Lister, cluster string) ([]File, error) {
 	return all, nil
 }
 
+// ListAfter returns the files that may continue a backup. It lists far fewer than List.
+func ListAfter(ctx context.Context, at Lister, base backup.Manifest) ([]File, error) {
+	return listAfter(ctx, at, base.Cluster, HistoryOf(base), base.Snapshot.Revision)
+}
+
 // listAfter returns the files of a history that end after a revision.
 func listAfter(ctx context.Context, at Lister, cluster string, h History, after int64) ([]File, error) {
 	return listDir(ctx, at, historyDir(cluster, h), h, after)

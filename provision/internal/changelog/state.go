@@ -46,10 +46,7 @@ type State struct {
 // revision, and the setup of the master that took it. During a rotation the masters' setups differ for a while,
 // so only a change after the backup counts.
 func (s State) NeedsBase(revision int64, setup string) string {
-	switch {
-	case revision < s.Missing:
-		return fmt.Sprintf("the log of changes lacks revision %d", s.Missing)
-	case setup != s.Setup && revision <= s.SetupSince:
+	if setup != s.Setup && revision <= s.SetupSince {
 		return "the newest backup may lack the current keys, CAs or version of Kubernetes"
 	}
 	return ""

@@ -39,6 +39,27 @@ func Read(ctx context.Context, at Place, cluster string) (h Holdings, err error)
 	return h, err
 }
 
+// ReadNewest is Read with only the log after each history's newest backup. That is enough to find the newest moment, and
+// takes few requests however old the log is.
+func ReadNewest(ctx context.Context, at Place, cluster string) (h Holdings, err error) {
+	if h.Backups, err = at.Backups(ctx, cluster); err != nil {
+		return Holdings{}, err
+	}
+	listed := map[changelog.History]bool{}
+	for _, s := range Judge(h) {
+		if listed[s.History()] {
+			continue
+		}
+		listed[s.History()] = true
+		files, err := changelog.ListAfter(ctx, at, s.Base.Manifest)
+		if err != nil {
+			return Holdings{}, err
+		}
+		h.Files = append(h.Files, files...)
+	}
+	return h, nil
+}
+
 // Span is the moments that one backup and the log after it give, from the backup's own to Revision.
 type Span struct {
 	Base     backup.Entry

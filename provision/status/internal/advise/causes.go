@@ -64,7 +64,7 @@ func (c *diagnosis) causes() []remedy.Cause {
 	if len(sure)+len(vague) == 0 && c.st.Quorum.State == quorum.NoQuorum { // every member runs, and yet no majority forms
 		sure = []remedy.Cause{c.splitCause()}
 	}
-	return slices.Concat([]remedy.Cause{}, c.inventoryCauses(), sure, c.cordonCauses(), c.extensionCauses(), vague, c.uncheckedCauses())
+	return slices.Concat([]remedy.Cause{}, c.inventoryCauses(), sure, c.cordonCauses(), c.extensionCauses(), vague, c.uncheckedCauses(), c.backupCauses())
 }
 
 // accessCauses precede those whose commands need the API.

@@ -13,6 +13,7 @@ import (
 	"github.com/ha-install/ha-install/provision/internal/handedit"
 	"github.com/ha-install/ha-install/provision/internal/unlisted"
 	"github.com/ha-install/ha-install/provision/quorum"
+	"github.com/ha-install/ha-install/provision/schedule"
 	"github.com/ha-install/ha-install/provision/status/internal/remedy"
 	"github.com/ha-install/ha-install/provision/units"
 )
@@ -36,8 +37,10 @@ type Cluster struct {
 type Details struct {
 	BackupInterval time.Duration // the inventory's backup interval; 0 for none
 	BackupCron     string
-	Lifetime       time.Duration // of the masters' certificates
-	Limit          time.Duration // of this round
+	BackupsAsked   bool              // the inventory names a schedule, and does not leave it to the default
+	Destinations   []schedule.Listed // those to which the masters send
+	Lifetime       time.Duration     // of the masters' certificates
+	Limit          time.Duration     // of this round
 	Adopted        bool
 	Unlisted       unlisted.Nodes
 	Edits          []handedit.Finding // of ConfigMaps

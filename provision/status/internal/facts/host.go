@@ -16,6 +16,7 @@ import (
 	"github.com/ha-install/ha-install/provision/internal/diagnose"
 	"github.com/ha-install/ha-install/provision/internal/gatekeeper"
 	"github.com/ha-install/ha-install/provision/internal/handedit"
+	"github.com/ha-install/ha-install/provision/internal/restorable"
 	"github.com/ha-install/ha-install/provision/preflight"
 	"github.com/ha-install/ha-install/provision/schedule"
 	"github.com/ha-install/ha-install/provision/status/internal/certfiles"
@@ -68,7 +69,8 @@ type HostDetails struct {
 	Held    *host.BusyError
 	Files   gatekeeper.Host
 
-	ChangeLog *changelog.State // set for a master, if the inventory has a log
+	ChangeLog *changelog.State    // set for a master, if the inventory has a log
+	Holdings  restorable.Holdings // a master's scheduled backups and its log
 
 	APIServerAge  time.Duration
 	Late          bool // one of Unchecked got no answer in time

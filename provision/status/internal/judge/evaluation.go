@@ -10,14 +10,15 @@ import (
 
 // Verdict is what the facts amount to.
 type Verdict struct {
-	State      quorum.State
-	Problems   []string // they make the State DEGRADED at least
-	Warnings   []string
-	Crossed    []quorum.Crossing
-	Operations []quorum.Decision
-	Zones      quorum.Zones
-	Backups    *Backups
-	ChangeLog  []SafeChange
+	State       quorum.State
+	Problems    []string // they make the State DEGRADED at least
+	Warnings    []string
+	Crossed     []quorum.Crossing
+	Operations  []quorum.Decision
+	Zones       quorum.Zones
+	Backups     *Backups
+	ChangeLog   []SafeChange
+	Unprotected []Unprotected
 
 	Expiring       []facts.Host // whose first certificate is a problem
 	LocalFaults    []SharedFault

@@ -62,7 +62,6 @@ func Cluster(st *facts.Cluster) Verdict {
 	c.declaration()
 	c.decay()
 	c.backups()
-	c.changeLog()
 	c.renewals()
 	c.unfinished()
 	c.missedVIP()

@@ -18,6 +18,7 @@ type Backups struct {
 	Masters []string
 	Newest  *schedule.BackupRecord
 	Age     units.Seconds
+	Places  []Place
 }
 
 // A master's timer is overdue after this many ticks plus this margin.
@@ -26,56 +27,49 @@ const (
 	overdueMargin = 2 * time.Minute
 )
 
-// backups summarizes the masters' scheduled backups and warns of problems.
+// backups judges the masters' timers, and then what each place can restore.
 func (c *evaluation) backups() {
 	st := c.st
-	var all Backups
-	var config templates.BackupConfig
-	var since time.Time
+	var with []facts.Host
 	var without []string
 	for _, h := range st.Hosts {
-		if h.Role != inventory.RoleControlPlane || h.SSH != facts.OK || h.Schedule == nil && len(h.Unchecked) > 0 {
-			continue
-		}
-		s := h.Schedule
-		if s == nil {
+		switch {
+		case h.Role != inventory.RoleControlPlane || h.SSH != facts.OK || h.Schedule == nil && len(h.Unchecked) > 0:
+		case h.Schedule == nil:
 			without = append(without, h.Name)
-			continue
+		default:
+			with = append(with, h)
+			c.warnSchedule(h.Name, h.Schedule)
+			c.warnFailedCopies(h.Name, h.Schedule)
 		}
-		all.Masters = append(all.Masters, h.Name)
-		config, all.Every, all.Cron = s.Config, units.Seconds(s.Config.Every), s.Config.Cron
-		if s.Last != nil && (all.Newest == nil || s.Last.Period.After(all.Newest.Period)) {
-			all.Newest = s.Last
-		}
-		if since.IsZero() || !s.Since.IsZero() && s.Since.Before(since) {
-			since = s.Since
-		}
-		c.warnSchedule(h.Name, s)
-		c.warnFailedCopies(h.Name, s)
 	}
-	switch {
-	case len(all.Masters) == 0 && st.BackupInterval > 0 && len(without) > 0:
-		c.warn("the inventory schedules a backup %s, but no master has the timer for it: run ha-install backup schedule INVENTORY",
-			templates.BackupConfig{Every: st.BackupInterval, Cron: st.BackupCron}.When())
-	case len(all.Masters) > 0 && len(without) > 0:
+	if len(with) == 0 {
+		c.noTimers(without)
+		return
+	}
+	config := with[0].Schedule.Config
+	c.Backups = &Backups{Every: units.Seconds(config.Every), Cron: config.Cron}
+	for _, h := range with {
+		c.Backups.Masters = append(c.Backups.Masters, h.Name)
+	}
+	if len(without) > 0 {
 		c.warn("%s: no timer for scheduled backups, which %s have: run ha-install backup schedule INVENTORY",
-			strings.Join(without, ", "), strings.Join(all.Masters, ", "))
+			strings.Join(without, ", "), strings.Join(c.Backups.Masters, ", "))
 	}
-	if len(all.Masters) == 0 {
+	c.recorders(with)
+	c.protection(c.survey(with))
+}
+
+// noTimers is a problem only if the inventory names a schedule. The default begins with the cluster's next apply.
+func (c *evaluation) noTimers(masters []string) {
+	if c.st.BackupInterval == 0 || len(masters) == 0 {
 		return
 	}
-	c.Backups = &all
-	if all.Newest == nil {
-		if !since.IsZero() && config.Overdue(since, st.At) {
-			c.warn("no scheduled backup was made since %s, although one is due %s: journalctl -u %s on a master says why",
-				since.UTC().Format(time.DateTime), config.When(), templates.BackupService)
-		}
-		return
-	}
-	all.Age = units.Seconds(st.At.Sub(all.Newest.Time).Round(time.Second))
-	if config.Overdue(all.Newest.Time, st.At) {
-		c.warn("the newest scheduled backup is %s old, and one is due %s: journalctl -u %s on a master says why",
-			all.Age.Duration(), config.When(), templates.BackupService)
+	when := templates.BackupConfig{Every: c.st.BackupInterval, Cron: c.st.BackupCron}.When()
+	if c.st.BackupsAsked && c.st.Quorum.State.HasQuorum() {
+		c.unprotected(Unprotected{Text: "the inventory schedules a backup " + when + ", but no master has the timer for it", NoTimer: true})
+	} else {
+		c.warn("no master takes a backup %s yet: run ha-install backup schedule INVENTORY", when)
 	}
 }
 

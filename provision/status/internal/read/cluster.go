@@ -35,7 +35,8 @@ func Cluster(ctx context.Context, s *session.Session, began time.Time) facts.Clu
 		st.Quorum = s.Etcd.ProbeSettled(looking, etcd.Options{ReadOnly: true, Disk: true, Inputs: true})
 	})
 	probes, configs := newMasterProbes(s.Cluster), &handedit.Configs{Cluster: s.Cluster}
-	ready := askHosts(asked, &hosts, st.Hosts, probes, &round{s, logs, configs, &looks{patience: s.ScaleTimeout(lookPatience)}})
+	remote := &destinations{session: s, ctx: looking}
+	ready := askHosts(asked, &hosts, st.Hosts, probes, &round{s, logs, configs, &looks{patience: s.ScaleTimeout(lookPatience)}, remote})
 	restarts := &podRestarts{byNode: map[string][]facts.Restart{}}
 	var known apiState
 	var reading gatekeeper.Reading
@@ -56,6 +57,7 @@ func Cluster(ctx context.Context, s *session.Session, began time.Time) facts.Clu
 	hosts.Wait()
 	wg.Wait()
 	known.addTo(asked, s, &st)
+	st.Destinations = remote.wait()
 	markDeadRuntimes(&st)
 	if distance := timing.LinkOf(ctx).Distance(); distance >= timing.SlowLink {
 		st.LinkRoundTrip = units.Seconds(distance.Round(time.Millisecond))
@@ -119,6 +121,7 @@ func newStatus(c *inventory.Cluster, began time.Time) facts.Cluster {
 		Details: facts.Details{
 			BackupInterval: c.Spec.Backup.Every(),
 			BackupCron:     c.Spec.Backup.Cron(),
+			BackupsAsked:   c.Spec.Backup.Schedule != "",
 			Lifetime:       c.CertificateLifetime(),
 			Adopted:        c.IsAdopted(),
 		},

@@ -29,10 +29,11 @@ import (
 
 // round is what the checks of all hosts share.
 type round struct {
-	session *session.Session
-	logs    *logReader
-	configs *handedit.Configs
-	looks   *looks
+	session      *session.Session
+	logs         *logReader
+	configs      *handedit.Configs
+	looks        *looks
+	destinations *destinations
 }
 
 // hostChecks asks one host everything that needs no API server.
@@ -146,7 +147,7 @@ func (c *hostChecks) noteDaemons(ctx context.Context, q *look.Questions) {
 	}
 	if c.ih.Role == inventory.RoleControlPlane {
 		_, _ = staticpod.Read(ctx, q, c.ih)
-		_, _ = readScheduleStatus(ctx, q)
+		c.noteBackups(ctx, q)
 		_, _ = unloadedCertificates(ctx, c.ih, q)
 	}
 	c.noteRenewal(ctx, q)
@@ -175,8 +176,7 @@ func (c *hostChecks) daemons(ctx context.Context, h host.Reader) {
 	}
 	if c.ih.Role == inventory.RoleControlPlane {
 		c.check("its static pods", func() error { return c.staticPods(ctx, h) })
-		c.check("its backup schedule", func() (err error) { st.Schedule, err = readScheduleStatus(ctx, h); return err })
-		c.changeLog(ctx, h)
+		c.check("its backups", func() error { return c.backups(ctx, h) })
 		c.check("what its controllers have loaded", func() (err error) { st.Unloaded, err = unloadedCertificates(ctx, c.ih, h); return err })
 	}
 	c.renewal(ctx, h)
