@@ -13,7 +13,7 @@ func productionLacks(c *inventory.Cluster) string {
 	b := c.Spec.Backup
 	elsewhere := slices.ContainsFunc(b.Copies, func(to inventory.BackupCopy) bool {
 		at, err := to.Destination()
-		return err == nil && at.Scheme != inventory.CopyMasters
+		return err == nil && at.Scheme != inventory.CopyMasters && b.WhyNotFromMasters(to) == ""
 	})
 	var lacks []string
 	var lines string
@@ -22,7 +22,6 @@ func productionLacks(c *inventory.Cluster) string {
 		what, lines string
 	}{
 		{b.Schedule != "", "scheduled backups", `schedule: "0 2 * * *"   # every night at 02:00 UTC`},
-		{len(b.Recipients) > 0, "keys in backups", `recipients: [age1...]   # the public key from: age-keygen -o key.txt`},
 		{elsewhere, "a copy outside the cluster", `copies: [{to: "s3://bucket/prefix", credentialsFile: s3-credentials}]`},
 	} {
 		if !part.has {
@@ -32,5 +31,5 @@ func productionLacks(c *inventory.Cluster) string {
 	if len(lacks) == 0 {
 		return ""
 	}
-	return "\nproduction still lacks: " + strings.Join(lacks, ", ") + "\nadd this to spec.backup in the inventory, and apply again:\n" + lines
+	return "\nproduction still lacks: " + strings.Join(lacks, ", ") + "\nwrite this into spec.backup in the inventory, and apply again:\n" + lines
 }

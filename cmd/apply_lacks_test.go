@@ -3,6 +3,7 @@ package cmd
 import (
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -29,16 +30,23 @@ func withBackup(t *testing.T, fields string) *inventory.Cluster {
 
 func TestApplySaysWhatProductionLacks(t *testing.T) {
 	for fields, want := range map[string]string{
-		"":                   "scheduled backups, keys in backups, a copy outside the cluster",
-		"    schedule: 6h\n": "keys in backups, a copy outside the cluster",
-		"    recipients: [age1...]\n    copies: [{to: 's3://bucket'}]\n":                             "scheduled backups",
-		"    schedule: 6h\n    recipients: [age1...]\n    copies: [{to: 'masters:///var/copies'}]\n": "a copy outside the cluster",
+		"":                    "a copy outside the cluster",
+		"    schedule: 6h\n":  "a copy outside the cluster",
+		"    schedule: off\n": "scheduled backups, a copy outside the cluster",
+		"    schedule: off\n    copies: [{to: 's3://bucket', credentialsFile: keys}]\n": "scheduled backups",
+		"    copies: [{to: 'masters:///var/copies'}]\n":                                 "a copy outside the cluster",
+		"    copies: [{to: 's3://bucket'}]\n":                                           "a copy outside the cluster",
 	} {
 		said := productionLacks(withBackup(t, fields))
 		if !strings.Contains(said, "lacks: "+want+"\n") {
 			t.Errorf("%q: %q, want %s", fields, said, want)
 		}
-		if _, lines, _ := strings.Cut(said, "again:\n"); !strings.Contains(fields, "masters") && productionLacks(withBackup(t, fields+lines)) != "" {
+		_, lines, _ := strings.Cut(said, "again:\n")
+		kept := slices.DeleteFunc(slices.Collect(strings.Lines(fields)), func(line string) bool {
+			field, _, _ := strings.Cut(line, ":")
+			return strings.Contains(lines, field+":")
+		})
+		if productionLacks(withBackup(t, strings.Join(kept, "")+lines)) != "" {
 			t.Errorf("%q: something is lacking after adding\n%s", fields, lines)
 		}
 	}
@@ -51,6 +59,7 @@ func TestStatusWarnsWithoutAnyBackup(t *testing.T) {
 		t.Fatal(err)
 	}
 	running := status.Status{Quorum: quorum.Verdict{State: quorum.Pass}}
+	const off = "    schedule: off\n"
 	timers := running
 	timers.Backups = &status.ScheduledBackups{}
 	for _, row := range []struct {
@@ -58,12 +67,12 @@ func TestStatusWarnsWithoutAnyBackup(t *testing.T) {
 		st                 status.Status
 		want               int
 	}{
-		{"none anywhere", "", empty, running, 1},
-		{"a directory without a backup's files", "", used, running, 1},
-		{"one is beside the inventory", "", saved, running, 0},
-		{"the masters have a schedule", "", empty, timers, 0},
+		{"none anywhere", off, empty, running, 1},
+		{"a directory without a backup's files", off, used, running, 1},
+		{"one is beside the inventory", off, saved, running, 0},
+		{"the masters have a schedule", off, empty, timers, 0},
 		{"a schedule that is not installed has its own warning", "    schedule: 6h\n", empty, running, 0},
-		{"the masters could not be asked", "", empty, status.Status{Quorum: quorum.Verdict{State: quorum.Unknown}}, 0},
+		{"the masters could not be asked", off, empty, status.Status{Quorum: quorum.Verdict{State: quorum.Unknown}}, 0},
 	} {
 		if st := warnWithoutBackup(row.st, withBackup(t, row.fields), row.base); len(st.Warnings) != row.want || st.State != row.st.State {
 			t.Errorf("%s: %s, %q", row.name, st.State, st.Warnings)

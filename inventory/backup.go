@@ -15,29 +15,31 @@ import (
 // Backup configures scheduled etcd backups and where copies go.
 type Backup struct {
 	// When the masters take a backup. Write an interval from 1m to 744h, such as 6h, or a cron expression
-	// in UTC, such as "0 2 * * *". Default: no scheduled backups.
+	// in UTC, such as "0 2 * * *". Write off for neither scheduled backups nor a log. Default: 24h; an
+	// adopted cluster has no schedule.
 	Schedule string `json:"schedule,omitempty"`
 	// How many scheduled backups each master keeps, and how many stay at each destination in copies.
-	// Masters take turns, so three masters together hold three times as many. Default: 7.
+	// Without keep and keepDays, one backup of each of the last 7 days stays too. Default: 7.
 	Keep int `json:"keep,omitempty"`
 	// Scheduled backups also stay for this many days, however many they are, and with them the log. Default:
 	// only keep counts.
 	KeepDays int `json:"keepDays,omitempty"`
 	// Whether the masters record every change between the scheduled backups, and send that log to the
-	// destinations in copies. With it, restore --at goes back to any moment. Default: false.
+	// destinations in copies. With it, restore --at goes back to any moment. Default: true.
 	Log bool `json:"log,omitempty"`
 	// Public keys of age (age1...). Every backup holds the cluster's CAs and the key for Secrets,
 	// encrypted for these recipients. A restore to new hosts needs those keys. Default: backups hold no
 	// keys.
 	Recipients []string `json:"recipients,omitempty"`
-	// The destinations to which each backup is copied. With a schedule, the masters get the credentials
-	// and upload their backups themselves. Default: no copies.
+	// The destinations to which each backup is copied. The masters get the credentials, and upload their
+	// backups themselves. Unless schedule is written, they get only the credentials that an entry names.
+	// Default: no copies.
 	Copies []BackupCopy `json:"copies,omitempty"`
+
+	origin backupOrigin
 }
 
 const (
-	// DefaultBackupKeep is how many scheduled backups a master keeps.
-	DefaultBackupKeep = 7
 	// Bounds of Backup.Schedule.
 	shortestSchedule = time.Minute
 	longestSchedule  = 31 * 24 * time.Hour
@@ -62,9 +64,10 @@ func (b Backup) Cron() string {
 	return ""
 }
 
-// BetweenMasters reports whether masters send scheduled backups to each other.
-func (b Backup) BetweenMasters() bool {
-	return b.Schedule != "" && slices.ContainsFunc(b.Copies, func(c BackupCopy) bool {
+// NeedsReceivePort reports whether the inventory asks by name that masters send scheduled backups to each other.
+// Otherwise they only try to, and each takes its own backup if it cannot.
+func (b Backup) NeedsReceivePort() bool {
+	return b.Schedule != "" && !b.ByDefault() && slices.ContainsFunc(b.Copies, func(c BackupCopy) bool {
 		at, err := c.Destination()
 		return err == nil && at.Scheme == CopyMasters
 	})
@@ -72,35 +75,29 @@ func (b Backup) BetweenMasters() bool {
 
 func (v *validator) backup() {
 	b := v.c.Spec.Backup
-	if v.Given("spec.backup.schedule") {
+	switch {
+	case b.IsOff(), b.ByDefault():
+	case v.Given("spec.backup.schedule"):
 		v.schedule(b)
-	} else if v.Given("spec.backup.keep") {
-		v.err("spec.backup.keep", "has no effect without a schedule", "set spec.backup.schedule, too")
+		v.scheduledCopies()
+	default:
+		v.unscheduled(b)
 	}
 	if v.Given("spec.backup.keep") && b.Keep < 1 {
 		v.err("spec.backup.keep", fmt.Sprintf("%d backups", b.Keep), "want 1 or more")
 	}
-	v.log(b)
+	if v.Given("spec.backup.keepDays") && (b.KeepDays < 1 || b.KeepDays > longestKeepDays) {
+		v.err("spec.backup.keepDays", fmt.Sprintf("%d days", b.KeepDays), fmt.Sprintf("want 1 to %d", longestKeepDays))
+	}
 	v.recipients(b.Recipients)
-	if b.Schedule != "" {
-		v.scheduledCopies()
-	}
-	if b.Schedule != "" && len(b.Recipients) == 0 {
-		v.warn("spec.backup", "scheduled backups will hold no keys: neither the CA set nor the encryption-at-rest key", "list age recipients in spec.backup.recipients")
-	}
 }
 
-func (v *validator) log(b Backup) {
-	scheduled := v.Given("spec.backup.schedule")
-	if b.Log && !scheduled {
-		v.err("spec.backup.log", "a log continues scheduled backups, and there is no schedule", "set spec.backup.schedule, too")
-	}
-	switch {
-	case !v.Given("spec.backup.keepDays"):
-	case !scheduled:
-		v.err("spec.backup.keepDays", "has no effect without a schedule", "set spec.backup.schedule, too")
-	case b.KeepDays < 1 || b.KeepDays > longestKeepDays:
-		v.err("spec.backup.keepDays", fmt.Sprintf("%d days", b.KeepDays), fmt.Sprintf("want 1 to %d", longestKeepDays))
+// unscheduled refuses the fields that an adopted cluster would ignore.
+func (v *validator) unscheduled(b Backup) {
+	for field, set := range map[string]bool{"keep": v.Given("spec.backup.keep"), "keepDays": v.Given("spec.backup.keepDays"), "log": b.Log} {
+		if set {
+			v.err("spec.backup."+field, "has no effect, because an adopted cluster has no schedule by default", "set spec.backup.schedule, too")
+		}
 	}
 }
 
@@ -121,7 +118,7 @@ func (v *validator) schedule(b Backup) {
 	}
 	switch d, err := duration.Parse(b.Schedule); {
 	case err != nil:
-		v.err(path, strictyaml.Quote(b.Schedule)+" is not a duration", interval+`; or a cron expression, such as "0 2 * * *"`)
+		v.err(path, strictyaml.Quote(b.Schedule)+" is not a duration", interval+`; or a cron expression, such as "0 2 * * *"; or off`)
 	case d < shortestSchedule, d > longestSchedule, d%time.Second != 0:
 		v.err(path, b.Schedule+" is not a supported interval", interval)
 	}

@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"github.com/google/go-cmp/cmp"
+	"github.com/google/go-cmp/cmp/cmpopts"
 )
 
 func mustParse(t *testing.T, file, text string) *Cluster {
@@ -64,8 +65,9 @@ func TestDefaults(t *testing.T) {
 		Network: Network{PodCIDR: "10.244.0.0/16", ServiceCIDR: "10.96.0.0/12", DNSDomain: "cluster.local",
 			CNI: CNI{Plugin: CNIFlannel, Backend: CNIBackendVXLAN}},
 		Software: Software{Source: SourceBundle, Bundle: "bundle.tar"},
+		Backup:   Backup{Schedule: "24h", Keep: 7, Log: true},
 	}
-	if diff := cmp.Diff(want, spec); diff != "" {
+	if diff := cmp.Diff(want, spec, cmpopts.IgnoreUnexported(Backup{})); diff != "" {
 		t.Errorf("(-want +got)\n%s", diff)
 	}
 	if got := spec.Hosts[0]; got.InternalAddress != "192.0.2.11" {

@@ -61,9 +61,7 @@ func setDefaults(s *strictyaml.Source, c *Cluster) {
 		software = SourceBundle
 	}
 	fill(s, "spec.software.source", &spec.Software.Source, software)
-	if spec.Backup.Schedule != "" {
-		fill(s, "spec.backup.keep", &spec.Backup.Keep, DefaultBackupKeep)
-	}
+	spec.Backup.setDefaults(s, c.IsAdopted())
 	for i := range spec.Hosts {
 		h := &spec.Hosts[i]
 		if h.Role == roleMaster {

@@ -139,19 +139,18 @@ spec:
   # pki:
   #   directory: pki
 
-  # Scheduled etcd backups, by one master at a time (ha-install backup
-  # schedule). Each finished backup is also sent to all copies, after
-  # "backup create" too; for a schedule the masters are given the keys named here.
-  # Keys of S3 storage come from a file or the environment (AWS_ACCESS_KEY_ID, ...).
+  # By default, the masters take a backup of etcd every day, record every change in
+  # between, and keep a week. Only copies survive the loss of all masters: each
+  # backup goes to all of them, and the masters get the keys that are named here.
   # backup:
-  #   schedule: "0 2 * * *" # cron, in UTC; or an interval such as 6h
+  #   schedule: "0 2 * * *" # cron, in UTC; an interval such as 6h; or off
   #   keep: 7               # on each master, and at each destination
   #   keepDays: 14          # and all of the last 14 days
   #   log: true             # of every change in between, for "restore --at"
-  #   recipients: [age1...] # can decrypt the cluster's keys in every backup
+  #   recipients: [age1...] # more keys that can open every backup
   #   copies:
   #     - to: sftp://backup@nas.example.com:22/srv/backups
-  #       ssh: {identityFiles: [backup-key]} # no agent and no bastion with a schedule
+  #       ssh: {identityFiles: [backup-key]} # the masters use no agent and no bastion
   #     - to: s3://bucket/prefix
   #       endpoint: https://s3.example.com # default: Amazon's
   #       region: eu-central-1

@@ -100,7 +100,7 @@ var changes = map[string]string{
 	"Spec.certificates": changeApply,
 	"Spec.etcd":         changeApply,
 
-	"Backup.schedule":   changeBackup + " To stop scheduled backups, remove the field and run backup schedule --off.",
+	"Backup.schedule":   changeBackup + " With off, apply removes the timers, and keeps the backups.",
 	"Backup.keep":       changeBackup,
 	"Backup.keepDays":   changeBackup,
 	"Backup.log":        changeBackup,

@@ -90,7 +90,7 @@ var rules = map[string]object{
 	"BackupCopy.endpoint":   {"pattern": `^https?://[^/@?#]+/?$`},
 	"Etcd.defragmentWindow": {"examples": []string{"Sun 03:00-05:00"}},
 	"Certificates.window":   {"examples": []string{"02:00-05:00", "Sat,Sun 22:00-04:00"}},
-	"Backup.schedule":       {"pattern": patternDuration + "|" + patternCron, "examples": []string{"24h", "0 2 * * *"}},
+	"Backup.schedule":       {"pattern": patternDuration + "|" + patternCron + "|^off$", "examples": []string{"24h", "0 2 * * *", ScheduleOff}},
 	"Backup.keep":           {"minimum": 1, "default": DefaultBackupKeep},
 	"Backup.recipients":     {"items": object{"type": "string", "pattern": patternRecipient}},
 	"Preflight.ignoreErrors": {"items": object{

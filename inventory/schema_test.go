@@ -76,6 +76,7 @@ func TestSchemaAcceptsWhatPeopleType(t *testing.T) {
 	for _, r := range []row{
 		{name: "a key for anchors", old: "metadata:\n", with: "x-ssh: {user: admin}\nmetadata:\n"},
 		{name: "a cron expression", old: "  software:\n", with: "  backup: {schedule: 0 2 * * mon-fri}\n  software:\n"},
+		{name: "no schedule", old: "  software:\n", with: "  backup: {schedule: \"off\"}\n  software:\n"},
 		{name: "a range", old: "name: cp-1", with: "name: cp-[1:1]"},
 		{name: "a version without v", old: "v1.36.3", with: "1.36.3"},
 		{name: "a host name with a domain", old: "name: cp-1", with: "name: cp-1.example.com"},

@@ -18,6 +18,7 @@ var spellings = map[string]func(string) string{
 	"spec.network.cni.plugin":                              usertext.AnyCase(CNIFlannel, CNICilium, CNIManifests, CNINone),
 	"spec.network.cni.backend":                             usertext.AnyCase(CNIBackendVXLAN, CNIBackendHostGW),
 	"spec.network.cni.networkPolicy":                       canonicalNetworkPolicy,
+	"spec.backup.schedule":                                 canonicalSchedule,
 	"spec.failover":                                        usertext.AnyCase(FailoverStandard, FailoverFast),
 	"spec.firewall":                                        usertext.AnyCase(FirewallCheck, FirewallManage),
 	"spec.registries[].name":                               canonicalRegistry,

@@ -62,7 +62,7 @@ func MarginsFor(lifetime time.Duration) RenewalMargins {
 
 // Tick is how often a master checks whether a renewal is due.
 func (c RenewalConfig) Tick() time.Duration {
-	return BackupConfig{Every: MarginsFor(c.Lifetime).Due}.Tick()
+	return tickFor(MarginsFor(c.Lifetime).Due)
 }
 
 // RenewalFiles returns the files, other than the program, that a master needs to renew its

@@ -41,15 +41,18 @@ type BackupConfig struct {
 	Log   bool `json:"log,omitempty"` // the master records a log of changes
 }
 
-// Tick is how often a master checks whether a backup is due.
-func (c BackupConfig) Tick() time.Duration {
-	tick := ticks[0]
+// Tick is how often a master checks whether a backup is due, or one is lost.
+func (c BackupConfig) Tick() time.Duration { return min(tickFor(c.Every), time.Minute) }
+
+// tickFor returns the longest tick that fits a dozen times into a period.
+func tickFor(period time.Duration) time.Duration {
+	tick := ticks[0].every
 	for _, t := range ticks {
-		if t.every <= c.Every/12 && (c.Cron == "" && !c.Log || t.every <= time.Minute) { // cron can name any minute, and the log may need a base
-			tick = t
+		if t.every <= period/12 {
+			tick = t.every
 		}
 	}
-	return tick.every
+	return tick
 }
 
 // Overdue reports whether a whole scheduled backup was missed since the given time: it was due,
@@ -90,7 +93,7 @@ func BackupFiles(c *inventory.Cluster, ih inventory.Host, keys []CopyKeys) ([]Fi
 		return nil, err
 	}
 	config := BackupConfig{Cluster: c.Metadata.Name, Every: b.Every(), Cron: b.Cron(), Keep: b.Keep, Recipients: slices.Concat([]string{}, b.Recipients), Directory: BackupDir, Copies: copies, Carried: CarriedBy(c)}
-	config.KeepDays, config.Log = b.KeepDays, b.Log
+	config.KeepDays, config.Daily, config.Log = b.KeepDays, b.Daily(), b.Log
 	if ih.IP().Is6() {
 		config.Family = inventory.IPv6
 	}
@@ -105,10 +108,7 @@ func BackupFiles(c *inventory.Cluster, ih inventory.Host, keys []CopyKeys) ([]Fi
 	if config.Log {
 		files = append(files, logUnit())
 	}
-	if len(config.ReceivesIn()) > 0 {
-		files = append(files, receiveUnits(ih)...)
-	}
-	return files, nil
+	return append(files, receiveUnits(ih)...), nil
 }
 
 // BackupUnits are the paths of the unit files.

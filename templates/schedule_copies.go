@@ -56,11 +56,13 @@ type CopyKeys struct {
 	Credentials []byte
 	CA          []byte
 	From        string // where the credentials were found, for a plan
+	// LeftOut says why the masters send nothing there; "" if they do.
+	LeftOut string
 }
 
 // ReceivesIn are the directories that masters keep each other's backups in.
 func (c BackupConfig) ReceivesIn() []string {
-	var dirs []string
+	dirs := []string{c.Directory}
 	for _, to := range c.Copies {
 		if at, err := to.Place(); err == nil && at.Scheme == inventory.CopyMasters {
 			dirs = append(dirs, at.Dir)
@@ -85,12 +87,15 @@ func (c BackupConfig) KeyFiles() []string {
 	return all
 }
 
-// scheduledCopies returns the inventory's copy locations and their files. keys is
+// scheduledCopies returns the locations that the masters send to, and their files. keys is
 // indexed like b.Copies.
 func scheduledCopies(b inventory.Backup, keys []CopyKeys) ([]ScheduledCopy, []File, error) {
 	var all []ScheduledCopy
 	var files []File
 	for i, c := range b.Copies {
+		if b.WhyNotFromMasters(c) != "" || i < len(keys) && keys[i].LeftOut != "" {
+			continue
+		}
 		put := func(name string, secret bool, content []byte) string {
 			f := File{Path: path.Join(BackupCopyDir, strconv.Itoa(i+1)+"-"+name), Mode: 0o600, Content: content, Secret: secret}
 			files = append(files, f)

@@ -49,7 +49,7 @@ func TestBackupFilesForCopies(t *testing.T) {
 			t.Errorf("%s: mode %o, and the configuration names %q", f.Path, f.Mode, config.KeyFiles())
 		}
 	}
-	if dirs := config.ReceivesIn(); !slices.Equal(dirs, []string{"/var/backups/ha-install"}) {
+	if dirs := config.ReceivesIn(); !slices.Equal(dirs, []string{BackupDir, "/var/backups/ha-install"}) {
 		t.Errorf("%q", dirs)
 	}
 	if _, err := BackupFiles(c, c.Spec.Hosts[0], nil); err == nil {
@@ -61,7 +61,7 @@ func TestBackupFilesForCopies(t *testing.T) {
 func TestTicks(t *testing.T) {
 	for every, want := range map[time.Duration]time.Duration{
 		time.Minute: 5 * time.Second, 2 * time.Minute: 10 * time.Second, 10 * time.Minute: 30 * time.Second,
-		time.Hour: 5 * time.Minute, 15 * time.Minute: time.Minute, 24 * time.Hour: 5 * time.Minute,
+		time.Hour: time.Minute, 15 * time.Minute: time.Minute, 24 * time.Hour: time.Minute,
 	} {
 		c := BackupConfig{Every: every}
 		if got := c.Tick(); got != want || 2*c.Grace() >= every {

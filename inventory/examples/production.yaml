@@ -51,9 +51,6 @@ spec:
   backup:
     schedule: "0 2 * * *" # UTC
     keepDays: 14
-    log: true # of every change, for restore --at
-    # Replace it with your own public key, from: age-keygen -o key.txt
-    recipients: [age1ql3z7hjy54pw3hyww5ayyfg7zqgvc7w3j2elw8zmrj2kg5sfn9aqmcac8p]
     copies:
       - to: s3://example-backups/clusters
         region: eu-central-1

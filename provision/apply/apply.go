@@ -138,8 +138,7 @@ func Stages(k *node.Kit, hooks Hooks) []phase.Stage {
 		hooks.BeforePods,
 		pods(k, &dns),
 		hooks.BeforeProof,
-		[]phase.Stage{phase.One(podnetwork.VerifyDataPathAndCleanUp(k, hooks.ProofCleanup))},
-		hooks.Lacks.Stages(k), // before the last check: broken pods must not prevent backups
+		proofAndTimers(k, hooks), // before the last check: broken pods must not prevent backups
 		[]phase.Stage{phase.One(verifyPods(k, &dns))},
 		hooks.Last,
 	)
@@ -185,7 +184,7 @@ func firstMaster(k *node.Kit, hooks Hooks) []phase.Stage {
 	}
 	stages := balancer.Stages(k)
 	stages[0] = phase.Together(stages[0], phase.One(node.Images(k, k.First)))
-	stages = append(append(stages, hooks.BeforeInit...), phase.Together(phase.One(first), prepareOthers(k)))
+	stages = append(append(stages, hooks.BeforeInit...), phase.Together(phase.One(first), prepareOthers(k, hooks.Lacks)))
 	if newCluster(k) {
 		stages = append(stages, phase.One(podnetwork.ReconcilePolicy(k, true)))
 	}
@@ -196,11 +195,13 @@ func firstMaster(k *node.Kit, hooks Hooks) []phase.Stage {
 	return stages
 }
 
-// prepareOthers makes the nodes of a new cluster ready to join its first master.
-func prepareOthers(k *node.Kit) phase.Stage {
-	var each []phase.Stage
+// prepareOthers makes the nodes of a new cluster ready to join its first master. The program of the masters'
+// timers travels meanwhile, so that the install does not wait for it at its end.
+func prepareOthers(k *node.Kit, lacks autobackup.Lacks) phase.Stage {
+	each := []phase.Stage{phase.Chain(lacks.SendProgram(k, k.First)...)}
 	for _, ih := range k.JoiningMasters() {
-		each = append(each, phase.Chain(node.Images(k, ih), controlplane.Prepare(k, ih)))
+		ready := []phase.Phase{node.Images(k, ih), controlplane.Prepare(k, ih)}
+		each = append(each, phase.Chain(append(ready, lacks.SendProgram(k, ih)...)...))
 	}
 	return phase.Together(append(each, k.InParallel(k.Cluster.Workers(), node.Images))...)
 }
@@ -246,6 +247,15 @@ func pods(k *node.Kit, dns *podnetwork.DNSRollout) []phase.Stage {
 		stages = append(stages, phase.One(podnetwork.ReconcilePolicy(k, false)))
 	}
 	return stages
+}
+
+// proofAndTimers lets a new cluster get its backup timers while the proof of the data path waits for pods.
+func proofAndTimers(k *node.Kit, hooks Hooks) []phase.Stage {
+	proof, timers := phase.One(podnetwork.VerifyDataPathAndCleanUp(k, hooks.ProofCleanup)), hooks.Lacks.Stages(k)
+	if k.Established || k.Cluster.Spec.Backup.Schedule == "" {
+		return append([]phase.Stage{proof}, timers...)
+	}
+	return append([]phase.Stage{phase.Together(proof, timers[0])}, timers[1:]...)
 }
 
 // newCluster reports whether the run creates an empty cluster.

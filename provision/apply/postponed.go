@@ -39,7 +39,7 @@ func readOptional(ctx context.Context, k *node.Kit) (u unavailable, err error) {
 
 // isApplied reports whether the inventory is the one in the masters' record, which may be nil.
 func isApplied(k *node.Kit, last *applied.Record) bool {
-	return last != nil && last.Then(applied.DocumentOf(k.Cluster), applied.Run{}, "") == last
+	return last.Has(applied.DocumentOf(k.Cluster))
 }
 
 // stages fail the run at its end. They are gates, so a plan fails only if it has nothing to repair.

@@ -43,7 +43,7 @@ func TestScheduleWithCopiesStoppedAnywhere(t *testing.T) {
 	f.Everywhere(t)
 }
 
-// Unused credentials and the receiving socket are removed, wherever a run was killed.
+// Unused credentials are removed, wherever a run was killed.
 func TestFewerCopiesStoppedAnywhere(t *testing.T) {
 	t.Parallel()
 	all := scenario.CopiedEvery(t, scenario.WithoutCA(clusters.Prod()), "6h")
@@ -118,10 +118,8 @@ func TestPlanOfCopies(t *testing.T) {
 	})
 	fakeclock.Run(t, func(t *testing.T) {
 		seen, _ := plan(t, before, fewerCopies(c))
-		for _, want := range []string{"cp-1 clean " + templates.BackupCopyDir + "/1-identity-1 removed: its place is no more among the copies", "cp-1 clean " + templates.ReceiveUnits()[0] + " removed: its place is no more among the copies"} {
-			if !slices.Contains(seen, want) {
-				t.Errorf("the plan lacks %q:\n%s", want, strings.Join(seen, "\n"))
-			}
+		if want := "cp-1 clean " + templates.BackupCopyDir + "/1-identity-1 removed: its place is no more among the copies"; !slices.Contains(seen, want) {
+			t.Errorf("the plan lacks %q:\n%s", want, strings.Join(seen, "\n"))
 		}
 	})
 }

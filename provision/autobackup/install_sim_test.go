@@ -50,9 +50,9 @@ func unscheduled(w *sim.World, c *inventory.Cluster) string {
 			}
 		}
 		socket := h.Units[templates.ReceiveSocket]
-		if up := socket != nil && socket.Active && socket.Enabled; up != c.Spec.Backup.BetweenMasters() {
+		if socket == nil || !socket.Active || !socket.Enabled {
 			bad = append(bad, fmt.Sprintf("%s: the socket is %+v", ih.Name, socket))
-		} else if up && !strings.Contains(socket.Runs, templates.ReceiveSocket) {
+		} else if !strings.Contains(socket.Runs, templates.ReceiveSocket) {
 			bad = append(bad, ih.Name+": the socket was not restarted with its files")
 		}
 		if string(h.Files[templates.BackupProgram].Content) != string(scenario.ELFHeader()) {
@@ -69,7 +69,7 @@ func unscheduled(w *sim.World, c *inventory.Cluster) string {
 	return strings.Join(bad, "; ")
 }
 
-// isCopyFile reports whether only copies need the file.
+// isCopyFile reports whether the file is for sending or receiving copies.
 func isCopyFile(path string) bool {
 	return strings.HasPrefix(path, templates.BackupCopyDir+"/") || slices.Contains(templates.ReceiveUnits(), path)
 }

@@ -2,15 +2,18 @@ package autobackup
 
 import (
 	"context"
+	"fmt"
 	"slices"
 	"strings"
 
 	"github.com/ha-install/ha-install/inventory"
-	"github.com/ha-install/ha-install/provision/gate"
+	"github.com/ha-install/ha-install/provision/host"
 	"github.com/ha-install/ha-install/provision/hostfiles"
 	"github.com/ha-install/ha-install/provision/internal/declared"
+	"github.com/ha-install/ha-install/provision/internal/steps"
 	"github.com/ha-install/ha-install/provision/node"
 	"github.com/ha-install/ha-install/provision/phase"
+	"github.com/ha-install/ha-install/provision/system"
 	"github.com/ha-install/ha-install/templates"
 )
 
@@ -35,16 +38,70 @@ func (t timer) install(k *node.Kit, ih inventory.Host) phase.Phase {
 		if err != nil {
 			return err
 		}
-		h, err := node.SoftwareHost(k, ih, true)
+		h, err := hostFor(ctx, k, ih, s.Files[:1], true)
 		if err != nil {
 			return err
 		}
 		return s.Make(ctx, h)
 	}
-	for _, unit := range t.units {
-		p.Gate = append(p.Gate, gate.UnitActive(k.Session, ih, unit))
-	}
+	p.Gate = []phase.Check{t.unitsActive(k.On(ih.Name))}
 	return node.Sharing(k, p)
+}
+
+// unitsActive asks for all units at once, as the host's look does, so that an idle run needs no command for it.
+func (t timer) unitsActive(h host.Host) phase.Check {
+	return phase.Check{Name: strings.Join(t.units, ", ") + " on " + h.Name(), Run: func(ctx context.Context) error {
+		units, err := system.ReadUnits(ctx, h, t.units...)
+		if down := slices.IndexFunc(units, func(u system.Unit) bool { return !u.Active }); err == nil && down >= 0 {
+			return fmt.Errorf("%s: %s is not active", h.Name(), t.units[down])
+		}
+		return err
+	}}
+}
+
+// sendProgram does the slow part of install ahead of it. The set's record shows reset that the program is there.
+func (t timer) sendProgram(k *node.Kit, ih inventory.Host) phase.Phase {
+	return node.Sharing(k, steps.Over(phase.Phase{Name: node.ProgramPhase, Host: ih.Name}, steps.Items[host.File]{
+		Due: func(ctx context.Context) ([]host.File, error) {
+			binary, err := t.program(ctx, k.Session, ih)
+			if err != nil {
+				return nil, err
+			}
+			if differs, err := hostfiles.Differing(ctx, k.On(ih.Name), []host.File{binary}); err != nil || len(differs) == 0 {
+				return nil, err
+			}
+			return []host.File{binary}, nil
+		},
+		Do: func(ctx context.Context, due []host.File) error {
+			h, err := hostFor(ctx, k, ih, due, false)
+			if err != nil {
+				return err
+			}
+			if _, err := hostfiles.MarkPending(ctx, h, t.phase, due); err != nil {
+				return err
+			}
+			_, err = host.UploadAll(ctx, h, due)
+			return err
+		},
+		Explain: explainProgram,
+	}))
+}
+
+// hostFor returns the connection for an upload that includes the program. Only a master that lacks it asks the others for it.
+func hostFor(ctx context.Context, k *node.Kit, ih inventory.Host, program []host.File, runsEtcd bool) (host.Host, error) {
+	differs, err := hostfiles.Differing(ctx, k.On(ih.Name), program)
+	if err != nil {
+		return nil, err
+	}
+	if len(differs) == 0 {
+		return k.Host(ih.Name)
+	}
+	phase.Expect(ctx, program[0].Size)
+	return node.SoftwareHost(k, ih, runsEtcd)
+}
+
+func explainProgram(binary host.File) phase.Change {
+	return phase.Change{Kind: phase.ChangeBinary, Name: binary.Path, Text: "this program", Bytes: binary.Size}
 }
 
 // set has the program as its first file.
@@ -60,12 +117,6 @@ func (t timer) set(ctx context.Context, k *node.Kit, ih inventory.Host) (declare
 	labelled := d.Release.SELinux || k.Facts[ih.Name].HasSELinux()
 	s, err := t.declare(ctx, d, labelled)
 	s.Files = slices.Insert(s.Files, 0, binary)
-	s.Validate = func(ctx context.Context, changed []string) error {
-		if slices.Contains(changed, binary.Path) {
-			phase.Expect(ctx, binary.Size)
-		}
-		return nil
-	}
 	s.Load = func(ctx context.Context, _ []string) error { return t.check.run(ctx, k.On(ih.Name), labelled) }
 	return s, err
 }
@@ -77,7 +128,7 @@ func (t timer) explain(ctx context.Context, k *node.Kit, ih inventory.Host, is d
 		return nil, err
 	}
 	if len(differs) > 0 {
-		changes = append(changes, phase.Change{Kind: phase.ChangeBinary, Name: binary.Path, Text: "this program", Bytes: binary.Size})
+		changes = append(changes, explainProgram(binary))
 	}
 	files, err := node.ExplainFiles(ctx, k, h, is.Files[1:])
 	if err != nil {

@@ -54,7 +54,7 @@ func rulesFor(c *inventory.Cluster, ih inventory.Host, subnet netip.Prefix) (r r
 			open(c.Spec.Hosts, "tcp", templates.APIServerPort)
 		}
 		open(c.ControlPlanes(), "tcp", etcdClientPort, etcdPeerPort)
-		if c.Spec.Backup.BetweenMasters() {
+		if b := c.Spec.Backup; b.NeedsReceivePort() || b.Schedule != "" && c.Spec.Firewall == inventory.FirewallManage {
 			open(c.ControlPlanes(), "tcp", templates.ReceivePort)
 		}
 	}

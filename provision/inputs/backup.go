@@ -20,7 +20,7 @@ func CopyWarnings(s *session.Session) []inventory.Issue {
 		if c.CredentialsFile != "" {
 			if err := copies.CheckCredentialsFile(s.Path(c.CredentialsFile)); err != nil {
 				f.add(at+".credentialsFile", err, "want the format of ~/.aws/credentials; "+hint)
-			} else if s.Cluster.Spec.Backup.Schedule != "" && copies.HasSessionToken(s.Path(c.CredentialsFile)) {
+			} else if b := s.Cluster.Spec.Backup; b.Schedule != "" && !b.ByDefault() && copies.HasSessionToken(s.Path(c.CredentialsFile)) {
 				f.wrong = append(f.wrong, s.Cluster.Issue(at+".credentialsFile", "the keys have a session token, so they expire, and a schedule refuses them",
 					"give the masters lasting keys"))
 			}

@@ -3,7 +3,6 @@ package node
 import (
 	"context"
 	"path"
-	"slices"
 
 	"github.com/ha-install/ha-install/provision/host"
 	"github.com/ha-install/ha-install/provision/hostfiles"
@@ -18,9 +17,7 @@ const RenewalTimerPhase = declared.RenewalName
 // renewalTimerSigns are the file that an installation writes first, and the one that a removal deletes last.
 var renewalTimerSigns = []string{hostfiles.PendingFile(RenewalTimerPhase), templates.RenewalConfigPath}
 
-func hasRenewalTimer(seen map[string]host.FileInfo) bool {
-	return slices.ContainsFunc(renewalTimerSigns, func(name string) bool { _, there := seen[name]; return there })
-}
+func hasRenewalTimer(seen map[string]host.FileInfo) bool { return hasAny(seen, renewalTimerSigns) }
 
 // HasRenewalTimer reports whether the host has any part of the timer that renews its certificates.
 func (f HostFacts) HasRenewalTimer() bool { return f.traits.renewalTimer }

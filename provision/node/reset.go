@@ -8,6 +8,7 @@ import (
 	"github.com/ha-install/ha-install/inventory"
 	"github.com/ha-install/ha-install/provision/host"
 	"github.com/ha-install/ha-install/provision/hostfiles"
+	"github.com/ha-install/ha-install/provision/internal/declared"
 	"github.com/ha-install/ha-install/provision/internal/hostio"
 	"github.com/ha-install/ha-install/provision/internal/steps"
 	"github.com/ha-install/ha-install/provision/layout"
@@ -72,8 +73,14 @@ func Unmark(k *Kit, ih inventory.Host) phase.Phase {
 // HasBackupSchedule reports whether a host has any file of the backup schedule. The
 // configuration file is removed last.
 func HasBackupSchedule(ctx context.Context, h host.Reader) (bool, error) {
-	return hostio.Exists(ctx, h, append(scheduleUnitFiles(), templates.BackupConfigPath)...)
+	return hostio.Exists(ctx, h, append(scheduleUnitFiles(), backupScheduleSigns...)...)
 }
+
+// backupScheduleSigns are the file that an installation writes first, and the one that a removal deletes last.
+var backupScheduleSigns = []string{hostfiles.PendingFile(declared.BackupsName), templates.BackupConfigPath}
+
+// HasBackupSchedule reports whether the survey has found any part of the backup schedule on the host.
+func (f HostFacts) HasBackupSchedule() bool { return f.traits.backupSchedule }
 
 func scheduleUnitFiles() []string {
 	paths := slices.Concat(templates.BackupUnits(), templates.ReceiveUnits())
@@ -118,7 +125,7 @@ func RemoveBackupSchedule(ctx context.Context, h host.Host) error {
 	return system.RunAll(ctx, h,
 		append([]string{"rm", "-f", templates.LogUnit, templates.LogLabelFile().Path, templates.LogStatePath}, scheduleUnitFiles()...),
 		[]string{"systemctl", "daemon-reload"},
-		append(remove, templates.BackupCopyDir, templates.BackupStatePath, hostfiles.PendingFile("schedule")),
+		append(remove, templates.BackupCopyDir, templates.BackupStatePath, hostfiles.PendingFile(declared.BackupsName)),
 		[]string{"rm", "-f", templates.BackupConfigPath})
 }
 

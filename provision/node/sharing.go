@@ -18,6 +18,9 @@ var (
 	WithdrawScript = spread.WithdrawScript
 )
 
+// ProgramPhase names the phase that brings ha-install itself to the masters of a new cluster, beside their images.
+const ProgramPhase = "program"
+
 // sharing is the software that a run's hosts can pass on, and the phases that may still want it.
 type sharing struct {
 	spread.Run
@@ -33,8 +36,8 @@ func sharingOf(k *Kit) *sharing {
 }
 
 // Sharing returns p, which brings software to its host. When the last phase of that name has ended,
-// and no images are still to come, the hosts stop serving each other. If the run ends earlier, they
-// stop with its lock.
+// and neither images nor the program are still to come, the hosts stop serving each other. If the run
+// ends earlier, they stop with its lock.
 func Sharing(k *Kit, p phase.Phase) phase.Phase {
 	s, done, do := sharingOf(k), p.Done, p.Do
 	s.mu.Lock()
@@ -61,7 +64,7 @@ func (s *sharing) ended(ctx context.Context, p phase.Phase) {
 	s.mu.Lock()
 	last := s.waiting[p.Name][p.Host]
 	delete(s.waiting[p.Name], p.Host)
-	last = last && len(s.waiting[p.Name])+len(s.waiting[imagesPhase]) == 0
+	last = last && len(s.waiting[p.Name])+len(s.waiting[imagesPhase])+len(s.waiting[ProgramPhase]) == 0
 	s.mu.Unlock()
 	if last {
 		_ = phase.Nudge(ctx, func(ctx context.Context) error { s.Close(ctx); return nil }) // else they stop with the lock

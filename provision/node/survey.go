@@ -90,7 +90,8 @@ func ReadHostFacts(ctx context.Context, h host.Reader) (HostFacts, error) {
 	}
 	seen, err := h.Stat(ctx, layout.EtcdManifest, layout.EtcdMemberDir, kubehost.KubeletConfig, layout.APIServerManifest, templates.KeepalivedPath, layout.UpgradeMarkerFile,
 		kubehost.KubeletConf, declared.KubeletFlagsFile,
-		layout.AdoptedFile, templates.EncryptionConfigPath, declared.LinkSigns[0], declared.LinkSigns[1], selinuxDir, dnfDir, renewalTimerSigns[0], renewalTimerSigns[1])
+		layout.AdoptedFile, templates.EncryptionConfigPath, declared.LinkSigns[0], declared.LinkSigns[1], selinuxDir, dnfDir,
+		renewalTimerSigns[0], renewalTimerSigns[1], backupScheduleSigns[0], backupScheduleSigns[1])
 	if err != nil {
 		return f, err
 	}

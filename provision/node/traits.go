@@ -1,6 +1,8 @@
 package node
 
 import (
+	"slices"
+
 	"github.com/ha-install/ha-install/provision/host"
 	"github.com/ha-install/ha-install/provision/internal/declared"
 )
@@ -15,11 +17,19 @@ const (
 type traits struct {
 	links                      declared.Links
 	selinux, dnf, renewalTimer bool
+	backupSchedule             bool
 }
 
 func traitsIn(seen map[string]host.FileInfo) traits {
 	has := func(dir string) bool { return seen[dir].Mode.IsDir() }
-	return traits{links: declared.LinksIn(seen), selinux: has(selinuxDir), dnf: has(dnfDir), renewalTimer: hasRenewalTimer(seen)}
+	return traits{
+		links: declared.LinksIn(seen), selinux: has(selinuxDir), dnf: has(dnfDir),
+		renewalTimer: hasRenewalTimer(seen), backupSchedule: hasAny(seen, backupScheduleSigns),
+	}
+}
+
+func hasAny(seen map[string]host.FileInfo, paths []string) bool {
+	return slices.ContainsFunc(paths, func(name string) bool { _, there := seen[name]; return there })
 }
 
 // HasSELinux reports whether the host's kernel runs SELinux, enforcing or not.

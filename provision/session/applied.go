@@ -40,6 +40,8 @@ func inventoryAfter(verb string, limited bool, given applied.Document, last *app
 		return nil
 	case applies:
 		return given.WithAddonsOf(last.Inventory)
+	case verb == "backup schedule" || verb == "backup schedule --off":
+		return last.Inventory.WithBackupOf(given)
 	case verb == "adopt" || verb == "restore":
 		return last.Inventory
 	case verb == "remove" || verb == "replace" || verb == "recover":

@@ -16,6 +16,7 @@ import (
 	"github.com/ha-install/ha-install/inventory"
 	"github.com/ha-install/ha-install/inventory/redact"
 	"github.com/ha-install/ha-install/inventory/usertext"
+	"github.com/ha-install/ha-install/provision/internal/applied"
 	"github.com/ha-install/ha-install/provision/phase"
 )
 
@@ -125,11 +126,12 @@ func inputFingerprints(c *inventory.Cluster, values map[string]any) (map[string]
 	if err != nil {
 		return nil, err
 	}
-	var document any
+	var document applied.Document
 	if err := json.Unmarshal(data, &document); err != nil {
 		return nil, err
 	}
-	flatten(values, "", document)
+	document.Settle()
+	flatten(values, "", map[string]any(document))
 	inputs := map[string]string{}
 	for name, value := range values {
 		sum, err := fingerprintOf(value)

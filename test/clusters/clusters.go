@@ -2,6 +2,7 @@
 package clusters
 
 import (
+	"bytes"
 	_ "embed"
 	"fmt"
 
@@ -15,7 +16,8 @@ var (
 	containers []byte
 )
 
-// Prod returns a new inventory with two balancers, three masters and a worker.
+// Prod returns a new inventory with two balancers, three masters and a worker. Its backups are off,
+// which spares the tests of other subjects their steps.
 func Prod() *inventory.Cluster { return parse("prod.yaml", prod) }
 
 // Containers returns an inventory with the raw kubeadm fields that container hosts need.
@@ -27,6 +29,14 @@ func parse(name string, text []byte) *inventory.Cluster {
 		panic(fmt.Sprintf("test/clusters: %v", err)) // it is embedded
 	}
 	return c
+}
+
+// WithBackup returns a copy of c whose section spec.backup has these fields, such as "keep: 3". Without any, it has the defaults.
+func WithBackup(c *inventory.Cluster, fields string) *inventory.Cluster {
+	text := bytes.Replace(prod, []byte("schedule: off"), []byte(fields), 1)
+	with := *c
+	with.Spec.Backup = parse("prod.yaml", text).Spec.Backup
+	return &with
 }
 
 // OnMasters moves the balancer onto the masters and drops the balancer hosts. It modifies c.

@@ -6,6 +6,7 @@ spec:
   endpoint: {host: 198.51.100.100}
   software: {bundle: bundle.tar}
   pki: {directory: pki}
+  backup: {schedule: off} # see WithBackup
   hosts:
     - {name: lb-1, role: load-balancer, address: 198.51.100.11}
     - {name: lb-2, role: load-balancer, address: 198.51.100.12}

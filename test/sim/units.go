@@ -4,6 +4,8 @@ import (
 	"path"
 	"slices"
 	"strings"
+
+	"github.com/ha-install/ha-install/templates"
 )
 
 // unitStates answers systemctl show. Services are named without their suffix.
@@ -107,6 +109,9 @@ func (h *Host) start(argv []string, unit string) error {
 	kind, ok := h.exists(unit)
 	if !ok {
 		return h.failure(argv, 5, "Unit "+unit+" not found")
+	}
+	if unit == templates.BackupService { // it ends by itself, and the simulator takes no scheduled backup
+		return nil
 	}
 	u := h.unit(unit)
 	unconfigured := unit == "keepalived.service" && len(h.Files["/etc/keepalived/keepalived.conf"].Content) == 0 // a condition of Debian's unit

@@ -134,7 +134,7 @@ func TestTheFirstVersionOpens(t *testing.T) {
 		t.Fatal(err)
 	}
 	r := Decode(data)
-	if r == nil || r.Serial != 2 || r.Superseded(DocumentOf(clusters.Prod())) == nil || r.Inventory.Masters()["cp-3"] != "198.51.100.23" {
+	if r == nil || r.Serial != 2 || r.Superseded(DocumentOf(clusters.WithBackup(clusters.Prod(), ""))) == nil || r.Inventory.Masters()["cp-3"] != "198.51.100.23" {
 		t.Errorf("%+v", r)
 	}
 	for _, damaged := range []string{"", "{", "null", string(data[:len(data)/2])} {

@@ -79,6 +79,25 @@ func (d Document) WithAddonsOf(other Document) Document {
 	return with
 }
 
+// WithBackupOf returns d with the section spec.backup of another inventory.
+func (d Document) WithBackupOf(other Document) Document {
+	with := decoded(d)
+	with.spec()["backup"] = other.spec()["backup"]
+	return with
+}
+
+// Settle gives spec.backup the form in which earlier releases have hashed it into records and saved plans. They
+// wrote a schedule's default of keep, and never "log: false". It changes d.
+func (d Document) Settle() {
+	backup := object(d.spec()["backup"])
+	if schedule := backup["schedule"]; schedule != nil && schedule != inventory.ScheduleOff && backup["keep"] == nil {
+		backup["keep"] = float64(inventory.DefaultBackupKeep)
+	}
+	if backup["log"] == false {
+		delete(backup, "log")
+	}
+}
+
 // Masters returns the internal addresses of the control plane nodes, by name.
 func (d Document) Masters() map[string]string {
 	all := map[string]string{}
@@ -106,6 +125,7 @@ func (d Document) WithItsEndpoint(c *inventory.Cluster) (*inventory.Cluster, err
 // their software and CA files are. It keys hosts, groups and addons by name.
 func (d Document) comparable() map[string]any {
 	c := decoded(d)
+	c.Settle()
 	spec := c.spec()
 	versions := object(spec["software"])["versions"]
 	for _, own := range []string{"ssh", "pki", "software"} {

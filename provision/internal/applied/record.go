@@ -5,6 +5,7 @@ package applied
 import (
 	"encoding/json"
 	"fmt"
+	"reflect"
 	"slices"
 	"strings"
 	"time"
@@ -73,15 +74,21 @@ func (r *Record) Later(other *Record) *Record {
 	return r
 }
 
+// Has reports whether d is the last applied inventory. r may be nil.
+func (r *Record) Has(d Document) bool {
+	return r != nil && r.Needs >= Level && r.Inventory.digest() == d.digest()
+}
+
 // Then returns the record after a run has applied d. It is r itself if r has that inventory. r may be nil.
 func (r *Record) Then(d Document, run Run, release string) *Record {
 	if r == nil {
 		return &Record{Needs: Level, Release: release, Serial: 1, Run: run, Inventory: d}
 	}
-	was, is := r.Inventory.digest(), d.digest()
-	if was == is && r.Needs >= Level {
+	sameBackups := reflect.DeepEqual(r.Inventory.spec()["backup"], d.spec()["backup"]) // the digest does not tell all apart
+	if r.Has(d) && sameBackups {
 		return r
 	}
+	was, is := r.Inventory.digest(), d.digest()
 	next := &Record{Needs: r.Needs, Release: r.Release, Serial: r.Serial + 1, Run: run, Inventory: d}
 	if r.Needs < Level {
 		next.Needs, next.Release = Level, release

@@ -74,6 +74,9 @@ func Balancer(files []host.File) Set {
 	return s
 }
 
+// BackupsName is the name of the set that Backups returns.
+const BackupsName = "schedule"
+
 // Backups is a master's schedule of backups, without the program. labelled adds what SELinux needs.
 func (h Host) Backups(keys []templates.CopyKeys, labelled bool) (Set, error) {
 	files, err := templates.BackupFiles(h.Cluster, h.Host, keys)
@@ -83,15 +86,12 @@ func (h Host) Backups(keys []templates.CopyKeys, labelled bool) (Set, error) {
 	if labelled && h.Cluster.Spec.Backup.Log {
 		files = append(files, templates.LogLabelFile())
 	}
-	return timer("schedule", files, BackupUnits(h.Cluster)...), err
+	return timer(BackupsName, files, BackupUnits(h.Cluster)...), err
 }
 
-// BackupUnits are the timer of Backups, the socket if the masters get copies, and the recorder if they keep a log.
+// BackupUnits are the timer of Backups, the socket for the other masters' backups, and the recorder if they keep a log.
 func BackupUnits(c *inventory.Cluster) []string {
-	units := []string{templates.BackupTimer}
-	if c.Spec.Backup.BetweenMasters() {
-		units = append(units, templates.ReceiveSocket)
-	}
+	units := []string{templates.BackupTimer, templates.ReceiveSocket}
 	if c.Spec.Backup.Log {
 		units = append(units, templates.LogService)
 	}

@@ -144,6 +144,9 @@ func (h Host) timerItems() (all []Item, _ error) {
 		unit := s.Units[0].Name
 		all = slices.Concat(all, s.items(unit, templates.BackupConfigPath, templates.BackupCopyDir), named(ProgramKind, unit, templates.BackupProgram))
 	}
+	if h.Cluster.Spec.Backup.ByDefault() { // apply leaves out a destination whose credentials a master cannot use
+		all = slices.DeleteFunc(all, func(item Item) bool { return templates.IsCopyFile(item.Name, -1) })
+	}
 	for i := range all { // a timer is no reason to refuse an urgent reboot
 		all[i].Vital = false
 	}

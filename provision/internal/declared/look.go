@@ -54,7 +54,7 @@ func (h Host) NoteSteps(ctx context.Context, q *look.Questions) {
 	}
 	timers, _ := h.timers() // as above
 	if len(timers) > 0 {
-		q.Paths, q.Files = append(append(q.Paths, templates.BackupProgram), templates.ReceiveUnits()...), append(q.Files, templates.BackupConfigPath)
+		q.Paths, q.Files = append(q.Paths, templates.BackupProgram), append(q.Files, templates.BackupConfigPath)
 	}
 	for _, s := range append(sets, timers...) {
 		_, _ = s.Read(ctx, q)

@@ -62,7 +62,7 @@ func (s Set) put(ctx context.Context, h host.Host) error {
 		return err
 	}
 	for _, file := range s.Stale {
-		if path.Ext(file) == ".socket" || file == templates.LogUnit {
+		if file == templates.LogUnit {
 			if err := system.StopUnits(ctx, h, []string{"systemctl", "disable", "--now"}, path.Base(file)); err != nil {
 				return err
 			}
