@@ -272,11 +272,14 @@ func (h *Host) InspectSnapshot(args []string) ([]byte, error) {
 	for _, name := range c.EncryptedWith {
 		out = fmt.Appendln(out, "encrypted", name)
 	}
+	if c.Trial {
+		out = fmt.Appendln(out, "trial")
+	}
 	records, err := backup.Records(file, func(string) bool { return args[1] == "records" })
 	for key, value := range records {
 		if strings.Contains(key, "/secrets/") {
 			out = fmt.Appendf(out, "record %x %x\n", key, value)
-		} else if strings.Contains(key, "/minions/") || strings.HasSuffix(key, backup.KubeadmConfigKey) {
+		} else if strings.Contains(key, "/minions/") || strings.HasSuffix(key, backup.KubeadmConfigKey) || strings.HasSuffix(key, backup.TrialKey) {
 			out = fmt.Appendf(out, "record %x\n", key)
 		}
 	}

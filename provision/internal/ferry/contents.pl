@@ -1,7 +1,7 @@
 # Reads a snapshot's database as backup.Inspect does, and prints one fact on each line, or "damage WHY".
 # It is Perl so that it runs beside the data, on a master that lacks our program.
 # With the argument "records", it also prints what a restore compares with the cluster, in hex: the
-# keys of the Nodes and of kubeadm's ConfigMap, and a sample of the Secrets as they are stored.
+# keys of the Nodes, of kubeadm's ConfigMap and of a trial's policy, and a sample of the Secrets as they are stored.
 use strict;
 use warnings;
 
@@ -115,9 +115,11 @@ print 'revision ', unpack('Q>', $last), "\nrecords $records\nkeys ", scalar keys
 print 'compacted ', unpack('Q>', $meta{scheduledCompactRev}), "\n" if length($meta{scheduledCompactRev} // '') >= 17;
 print "member $_\n" for @members;
 print "encrypted $_\n" for sort keys %names;
+my @trial = grep { m{/validatingadmissionpolicies/trial\.ha-install\.io\z} } keys %encrypted_with;
+print "trial\n" if @trial;
 exit if $wanted ne 'records';
 
-print 'record ', unpack('H*', $_), "\n" for grep { m{/minions/|/configmaps/kube-system/kubeadm-config\z} && !$secrets{$_} } keys %encrypted_with;
+print 'record ', unpack('H*', $_), "\n" for @trial, grep { m{/minions/|/configmaps/kube-system/kubeadm-config\z} && !$secrets{$_} } keys %encrypted_with;
 
 # The smallest Secrets come first, and each encryption key gets at least one.
 my %sampled;

@@ -207,6 +207,9 @@ func randomSnapshot(t *testing.T, r *rand.Rand) []byte {
 		for i := range 1 + r.IntN(1<<r.IntN(12)) {
 			kind := []string{"secrets/a", "minions", "pods/a"}[r.IntN(3)]
 			kv, name := &mvccpb.KeyValue{Key: fmt.Appendf(nil, "/registry/%s/%d", kind, r.IntN(200))}, revision(i+1<<33)
+			if i%64 == 1 {
+				kv.Key = []byte("/registry" + backup.TrialKey)
+			}
 			if r.IntN(5) == 0 {
 				name = append(name, 't')
 			} else {
@@ -239,7 +242,7 @@ func TestAMasterReadsASnapshotAsThisMachineDoes(t *testing.T) {
 			t.Fatalf("seed %d: %v", seed, err)
 		}
 		for key := range records {
-			if strings.Contains(key, "/minions/") {
+			if strings.Contains(key, "/minions/") || strings.HasSuffix(key, backup.TrialKey) {
 				records[key] = []byte{}
 			}
 		}

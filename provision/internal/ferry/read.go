@@ -73,7 +73,7 @@ func (d Disk) Fits(size, reserve int64) bool {
 type Inspection struct {
 	backup.Reading
 	Sum string // SHA-256 of the whole file
-	// Records has the keys of the Nodes and of kubeadm's ConfigMap, with empty values. It also has up
+	// Records has the keys of the Nodes, of kubeadm's ConfigMap and of a trial's policy, with empty values. It also has up
 	// to a megabyte of Secrets, and at least one for each encryption key.
 	Records map[string][]byte
 }
@@ -117,6 +117,8 @@ func (i *Inspection) add(key, value string) (err error) {
 		var id quorum.MemberID
 		err = id.UnmarshalText([]byte(value))
 		c.Members = append(c.Members, id)
+	case key == "trial":
+		c.Trial = true
 	case key == "encrypted":
 		c.EncryptedWith = append(c.EncryptedWith, value)
 	case key == "record":
