@@ -77,11 +77,7 @@ func TestTheProofReadsTheCopy(t *testing.T) {
 	there, server := t.TempDir(), sshd.New(t, sshd.Options{})
 	file, url := copyTo(t, server, there)
 	_, identity := recipientFiles(t)
-	prove := []string{"backup", "verify", "--prove", "--offline", "--bundle", "/none", "-o", "json", file}
-	if code, _, errOut := run(t, "", prove...); code != exitcode.Usage || !strings.Contains(errOut, "--identity") {
-		t.Errorf("without a key: exit %d, %s", code, errOut)
-	}
-	prove = append(prove, "--identity", identity)
+	prove := []string{"backup", "verify", "--prove", "--offline", "--bundle", "/none", "-o", "json", "--identity", identity, file}
 	putBackupOf(t, there, time.Now().Add(time.Hour), ofSpareHosts)
 	made := putBackup(t, file, time.Now(), "")
 	if code, _, errOut := run(t, "", "backup", "copy", file); code != 0 {

@@ -32,7 +32,7 @@ type bootFlags struct {
 
 func (f *bootFlags) add(c *cobra.Command) {
 	c.Flags().BoolVar(&f.on, "boot", false, "test-restore the newest backup into a local etcd and API server, and count the objects")
-	c.Flags().BoolVar(&f.prove, "prove", false, "like --boot, but with the newest backup of any location; fail unless every object can be read")
+	c.Flags().BoolVar(&f.prove, "prove", false, "like --boot, but from each place alone; fail unless each would bring the cluster back")
 	c.Flags().StringVar(&f.bundle, "bundle", "", "with --boot: the bundle that provides etcd and kube-apiserver (default: the inventory's)")
 	_ = c.MarkFlagFilename("bundle") // cannot fail: the flag exists
 	c.Flags().BoolVar(&f.namespaces, "namespaces", false, "with --boot: count by namespace, too")

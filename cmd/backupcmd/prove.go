@@ -4,41 +4,48 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
-	"path/filepath"
-	"slices"
+	"io"
+	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
 
-	"github.com/ha-install/ha-install/cmd/cli"
 	"github.com/ha-install/ha-install/cmd/exitcode"
 	"github.com/ha-install/ha-install/cmd/format"
-	"github.com/ha-install/ha-install/inventory"
 	"github.com/ha-install/ha-install/provision/backup"
 	"github.com/ha-install/ha-install/provision/boot"
-	"github.com/ha-install/ha-install/provision/session"
 	"github.com/ha-install/ha-install/provision/snapshot"
-	"github.com/ha-install/ha-install/templates"
 )
 
-const proveHelp = `--prove is the test restore for cron or CI. It looks for the newest backup at each
-location in spec.backup.copies, on the masters and on this machine, and prefers the copy
-that would outlast the cluster. It downloads that copy, boots it with the backup's own
-keys, and compares what the API server serves with what etcd stores. It fails with 15 if
-a stored object cannot be read, and with 18 if a location cannot. It keeps no files.`
+const proveHelp = `--prove is the test restore for cron or CI. It judges each place alone: each S3 or SFTP
+destination, and the masters together. This machine counts only if there is no other
+place. From each place it fetches the newest backup, opens its keys, replays the log of
+changes, and compares the result with the running cluster. It then boots that result, and
+compares what the API server serves with what etcd stores. It prints one line for each
+place, and keeps no files. It fails with 15 if a place is empty, damaged, overdue or
+without keys, or if its log is cut or has stopped. It fails with 18 if a place cannot be
+read. --offline leaves out the masters, and compares the replay with a later backup.`
 
 // Proof is what --prove adds to the output of `backup verify -o json`.
 type Proof struct {
-	Passed   bool     `json:"passed"`
-	Place    string   `json:"place"` // where the backup was taken from
-	Problems []string `json:"problems"`
+	Passed   bool         `json:"passed"`
+	Place    string       `json:"place"` // the first of Places, which the field boot describes
+	Problems []string     `json:"problems"`
+	Places   []PlaceProof `json:"places"`
 }
 
-// candidate is a backup at one location.
-type candidate struct {
-	backup.Entry
-	place string
-	from  *inventory.BackupCopy // nil on this machine
+// PlaceProof is the result for one place. The fields that describe the restore are empty if the place gives none.
+type PlaceProof struct {
+	Place    string    `json:"place"`
+	Passed   bool      `json:"passed"`
+	Problem  string    `json:"problem,omitempty"`
+	Backup   string    `json:"backup,omitempty"` // the name of the full backup
+	Revision int64     `json:"revision,omitempty"`
+	Time     time.Time `json:"time,omitzero"` // of that revision
+	// Compared says what the replay of the log has matched. Uncompared means that there was a replay, and nothing to match.
+	Compared   string       `json:"compared,omitempty"`
+	Uncompared bool         `json:"uncompared,omitempty"`
+	Boot       *boot.Result `json:"boot,omitempty"`
 }
 
 // proofRun is one run of `backup verify --prove`.
@@ -49,178 +56,145 @@ type proofRun struct {
 	offline bool
 	boot    boot.Options
 
-	result   VerifyOutput
-	problems []error
+	reports []backup.Report
+	booted  map[string]boot.Result // by the checksums of the snapshot and the keys
+	notLive error                  // why the running cluster could not be read
 }
 
-// locations returns where backups may be, beginning with those that outlast the cluster.
-func (p *proofRun) locations() []inventory.BackupCopy {
-	if p.set.cluster == nil {
-		return nil
-	}
-	var elsewhere, onMasters []inventory.BackupCopy
-	for _, to := range p.set.cluster.Spec.Backup.Copies {
-		if (snapshot.CopyOptions{To: []inventory.BackupCopy{to}}).OnMasters() {
-			onMasters = append(onMasters, to)
-		} else {
-			elsewhere = append(elsewhere, to)
-		}
-	}
-	if p.set.cluster.Spec.Backup.Schedule != "" {
-		onMasters = append(onMasters, inventory.BackupCopy{To: string(inventory.CopyMasters) + "://" + templates.BackupDir})
-	}
-	if p.offline {
-		return elsewhere
-	}
-	return append(elsewhere, onMasters...)
-}
-
-// candidates lists all locations, newest first. One that cannot be listed may hold a newer backup, so it is a problem.
-func (p *proofRun) candidates() (all []candidate) {
-	for _, to := range p.locations() {
-		o := snapshot.CopyOptions{To: []inventory.BackupCopy{to}}
-		s, end := connectForCopies(p.c.Context(), p.set.cluster, p.set.base, o)
-		for _, listing := range snapshot.ListCopies(p.c.Context(), s, o) {
-			if listing.Err != nil {
-				p.problems = append(p.problems, fmt.Errorf("%w could not be listed: %w", exitcode.ErrCopies, listing.Err))
-			}
-			for _, found := range listing.Copies {
-				all = append(all, candidate{found.Entry(), listing.Place, &to})
-			}
-		}
-		end()
-	}
-	for _, e := range p.set.all {
-		if m := e.Manifest; p.set.cluster == nil || !m.Snapshot.Trial && m.Derived == nil { // those prove nothing about the cluster's backups
-			all = append(all, candidate{Entry: e, place: p.set.directory})
-		}
-	}
-	slices.SortStableFunc(all, func(a, b candidate) int { return cmp.Compare(b.Name(), a.Name()) })
-	return all
-}
-
-// newestOwn passes over the backups of a namesake on other hosts, unless there are no others. It does not pass
-// over one whose manifest is damaged.
-func newestOwn(all []candidate, cluster *inventory.Cluster) candidate {
-	if cluster == nil {
-		return all[0]
-	}
-	entries := make([]backup.Entry, len(all))
-	for i, c := range all {
-		entries[i] = c.Entry
-	}
-	ours := ownerOf(cluster).Past(entries)
-	return all[max(0, slices.IndexFunc(all, func(c candidate) bool { return c.Err != nil || ours(c.Manifest) }))]
-}
-
-// fetch returns the verification of the backup. It downloads a copy into dir even if this machine has the same backup.
-func (p *proofRun) fetch(from candidate, dir string) (backup.Report, error) {
-	if from.from == nil {
-		r, err := backup.Verify(p.c.Context(), from.Path, p.want)
-		return r, cmp.Or(err, r.Err())
-	}
-	if from.Err != nil {
-		return backup.Report{}, fmt.Errorf("%w: %s at %s: its manifest: %w", exitcode.ErrDamaged, from.Path, from.place, from.Err)
-	}
-	o := snapshot.CopyOptions{To: []inventory.BackupCopy{*from.from}}
-	s, end := connectForCopies(p.c.Context(), p.set.cluster, p.set.base, o)
-	defer end()
-	r, err := snapshot.FetchBackup(p.c.Context(), s, o, from.Name(), dir, p.want)
-	if err != nil && exitcode.Of(err) != exitcode.Damaged {
-		err = fmt.Errorf("%w could not be read: %w", exitcode.ErrCopies, err)
-	}
-	return r, err
-}
-
-// run returns what has ended the proof early.
-func (p *proofRun) run() (err error) {
-	all := p.candidates()
-	if len(all) == 0 {
-		return fmt.Errorf("%w in %s, or at another location", ErrNoBackup, p.set.directory)
-	}
-	newest := newestOwn(all, p.set.cluster)
-	p.result.Proof.Place = newest.place
-	p.boot.Tell(fmt.Sprintf("the newest backup is %s at %s, taken %s ago", filepath.Base(newest.Path), newest.place, format.Age(time.Since(newest.Manifest.Time))))
-	dir, remove, err := boot.TempDir(newest.Manifest.Bytes())
-	if err != nil {
-		return err
-	}
+// provePlace returns why a place would not bring the cluster back.
+func (p *proofRun) provePlace(at place, result *PlaceProof) (err error) {
+	o := at.options
+	o.Expected, o.Tell = p.want, func(text string) { p.boot.Tell(at.name + ": " + text) }
+	remove := func() error { return nil }
 	defer func() { err = errors.Join(err, remove()) }()
-	r, err := p.fetch(newest, dir)
-	if r.Path != "" {
-		p.result.Backups = append(p.result.Backups, r)
+	o.Scratch = func(bytes int64) (string, error) {
+		dir, removeDir, err := boot.TempDir(2 * bytes) // the backup, and what the log makes of it
+		if err == nil {
+			remove = removeDir
+		}
+		return dir, err
 	}
-	if err != nil {
+	proof, err := snapshot.ProvePlace(p.c.Context(), p.want.Cluster, at.locations, o)
+	p.reports = append(p.reports, proof.Reports...)
+	if err = p.withExitCode(at, err); proof.Backup.Path == "" {
 		return err
 	}
-	if r.Manifest.Keys != nil && !r.Opened {
-		return &exitcode.UsageError{Err: errors.New("--prove needs --identity or --passphrase-file, because no identity that it has found opens the backup's keys")}
+	m := proof.Backup.Manifest
+	result.Backup, result.Revision, result.Time = backup.Name(m.Time), m.Snapshot.Revision, m.Moment().UTC()
+	if m.Derived != nil {
+		result.Backup = m.Derived.Base
 	}
-	if p.boot.Backup, err = p.addLog(backup.Read(r.Path), dir); err != nil {
-		return err
+	result.Compared, result.Uncompared = proof.Compared, proof.Uncompared
+	if err == nil && proof.Uncompared && !p.offline {
+		why := cmp.Or(p.notLive, errors.New("the backup is newer than the look at the cluster; run the proof again"))
+		err = &placeError{exitcode.ErrCopies, fmt.Errorf("the replay of its log was compared with nothing: %w", why)}
 	}
-	booted, err := testRestore(p.c, p.boot)
-	if err != nil {
-		return err
+	return errors.Join(err, p.bootOnce(proof.Backup, result))
+}
+
+// bootOnce boots a backup, unless another place has given the same.
+func (p *proofRun) bootOnce(e backup.Entry, result *PlaceProof) error {
+	sums := e.Manifest.Snapshot.SHA256 + cmp.Or(e.Manifest.Keys, &backup.Keys{}).SHA256
+	booted, known := p.booted[sums]
+	if !known {
+		o := p.boot
+		o.Backup = e
+		var err error
+		if booted, err = testRestore(p.c, o); err != nil {
+			return err
+		}
+		p.booted[sums] = booted
 	}
-	p.result.Boot = &booted
+	result.Boot = &booted
 	if err := booted.Complete(); err != nil {
-		return fmt.Errorf("%w: %w", exitcode.ErrDamaged, err)
+		return &placeError{exitcode.ErrDamaged, err}
 	}
 	return nil
 }
 
-// prove runs the proof and prints it, also if it has failed.
-func (p *proofRun) prove(output string, byNamespace bool) error {
-	p.result = VerifyOutput{Backups: []backup.Report{}, Proof: &Proof{Problems: []string{}}}
-	ended := p.run()
-	if ended != nil {
-		p.problems = append(p.problems, ended)
+// placeError gives an error the exit code of kind. It hides the codes of its causes, such as that of a host which is off.
+type placeError struct{ kind, cause error }
+
+func (e *placeError) Error() string { return e.cause.Error() }
+
+func (e *placeError) Unwrap() error { return e.kind }
+
+func (p *proofRun) withExitCode(at place, err error) error {
+	switch {
+	case err == nil || p.c.Context().Err() != nil || errors.As(err, new(*backup.LocalError)) || errors.As(err, new(*backup.DamagedError)):
+		return err
+	case errors.Is(err, snapshot.ErrPlaceLocked) && !backup.Named(p.want.Openers):
+		return &exitcode.UsageError{Err: fmt.Errorf("%w; name the one that does with --identity or --passphrase-file", err)}
+	case errors.Is(err, snapshot.ErrPlaceUnread):
+		return &placeError{exitcode.ErrCopies, err}
+	case errors.Is(err, snapshot.ErrPlaceEmpty) && at.isLocal:
+		return fmt.Errorf("%w here, and no other place for one; `ha-install backup create INVENTORY` makes one", ErrNoBackup)
 	}
-	for _, problem := range p.problems {
-		p.result.Proof.Problems = append(p.result.Proof.Problems, problem.Error())
-	}
-	failed := errors.Join(p.problems...)
-	p.result.Proof.Passed = failed == nil
-	out := p.c.OutOrStdout()
-	if output == "json" {
-		return errors.Join(failed, format.WriteJSON(out, p.result))
-	}
-	renderVerified(out, p.result.Backups)
-	if r := p.result.Boot; r != nil {
-		fmt.Fprintln(out)
-		failed = errors.Join(failed, r.Write(out, byNamespace))
-	}
-	if failed == nil {
-		fmt.Fprintf(out, "proved    all %d stored objects of the backup at %s can be read\n", p.result.Boot.Stored, p.result.Proof.Place)
-	}
-	return failed
+	return &placeError{exitcode.ErrDamaged, err}
 }
 
-// addLog proves that the log leads from one backup to the next, and returns the newest state that it leads to.
-func (p *proofRun) addLog(from backup.Entry, dir string) (backup.Entry, error) {
-	ctx, cluster := p.c.Context(), p.set.cluster
-	if cluster == nil || !cluster.Spec.Backup.Log || p.offline {
-		return from, nil
+// prove runs the proof and prints it, also if it has failed.
+func (p *proofRun) prove(output string, byNamespace bool) error {
+	places, end := p.places()
+	defer end()
+	p.reports, p.booted = []backup.Report{}, map[string]boot.Result{}
+	proof := &Proof{Place: places[0].name, Problems: []string{}}
+	var failed error
+	for _, at := range places {
+		result := PlaceProof{Place: at.name, Passed: true}
+		if err := p.provePlace(at, &result); err != nil {
+			result.Passed, result.Problem = false, err.Error()
+			proof.Problems = append(proof.Problems, at.name+": "+result.Problem)
+			failed = errors.Join(failed, fmt.Errorf("%s: %w", at.name, err))
+		}
+		if err := p.c.Context().Err(); err != nil {
+			return err
+		}
+		proof.Places = append(proof.Places, result)
 	}
-	s := session.ConnectAsync(ctx, cluster, p.set.base, cli.Dial(ctx))
-	defer s.Close()
-	o := snapshot.LogOptions{Directory: dir, Expected: p.want, Tell: p.boot.Tell}
-	all, err := snapshot.OpenLog(ctx, s, o)
-	if err != nil {
-		return from, err
+	proof.Passed = failed == nil
+	out := p.c.OutOrStdout()
+	if output == "json" {
+		return errors.Join(failed, format.WriteJSON(out, VerifyOutput{Backups: p.reports, Boot: proof.Places[0].Boot, Proof: proof}))
 	}
-	defer all.Close()
-	proven, err := all.Prove(ctx)
-	if errors.Is(err, snapshot.ErrNoPair) {
-		proven, err = "warning: "+err.Error(), nil
+	renderVerified(out, p.reports)
+	return errors.Join(failed, renderPlaces(out, proof.Places, byNamespace))
+}
+
+// renderPlaces prints the objects of the first boot and of each that is incomplete, and then one line for each place.
+func renderPlaces(out io.Writer, places []PlaceProof, byNamespace bool) error {
+	shown := false
+	for _, at := range places {
+		if at.Boot == nil || shown && at.Boot.Complete() == nil {
+			continue
+		}
+		shown = true
+		fmt.Fprintln(out)
+		if err := at.Boot.Write(out, byNamespace); err != nil {
+			return err
+		}
 	}
-	if err == nil {
-		p.boot.Tell(proven)
-		from, err = all.BackupAt(ctx, snapshot.Moment{Latest: true}, dir)
+	for _, at := range places {
+		fmt.Fprintln(out, at.line())
 	}
-	if err != nil {
-		return from, fmt.Errorf("%w: %s: %s", exitcode.ErrDamaged, logName, err.Error()) // a gap must not exit as a conflict
+	return nil
+}
+
+func (at PlaceProof) line() string {
+	restored := fmt.Sprintf("revision %d of %s", at.Revision, at.Time.Format(time.DateTime+"Z"))
+	if !at.Passed {
+		text := fmt.Sprintf("FAILED    %s: %s", at.Place, strings.Join(strings.Fields(strings.ReplaceAll(at.Problem, ":\n", ": ")), " "))
+		if at.Boot != nil && at.Boot.Complete() == nil {
+			text += "; it does restore " + restored
+		}
+		return text
 	}
-	return from, nil
+	text := fmt.Sprintf("proved    all %d stored objects of the backup at %s can be read: %s", at.Boot.Stored, at.Place, restored)
+	switch {
+	case at.Uncompared:
+		text += "; the replay of its log was NOT COMPARED, because no two backups are joined by it and --offline leaves out the cluster"
+	case at.Compared != "":
+		text += "; " + at.Compared
+	}
+	return text
 }

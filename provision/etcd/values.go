@@ -31,18 +31,46 @@ func (m *Members) Keys(ctx context.Context, directory string) (keys []string, _ 
 }
 
 func (c *conn) keys(ctx context.Context, directory string) (keys []string, _ error) {
-	for from := directory; ; from = keys[len(keys)-1] + "\x00" {
+	err := c.visitKeys(ctx, directory, clientv3.GetPrefixRangeEnd(directory), 0, func(key string, _ int64) { keys = append(keys, key) })
+	return keys, err
+}
+
+// KeyRevisions returns every key with the revision of its last change, and the revision at which it has read them all.
+// Unlike a hash, it blocks no write.
+func (m *Members) KeyRevisions(ctx context.Context) (keys map[string]int64, revision int64, err error) {
+	const all = "\x00" // as the end of a range, it means no end
+	c, _, err := m.quorate(ctx, 0, nil)
+	if err != nil {
+		return nil, 0, fmt.Errorf("etcd: list all keys: %w", err)
+	}
+	asking, cancel := timing.WithTimeout(ctx, rangeTimeout, timing.CallTrips)
+	defer cancel()
+	now, err := c.Get(asking, all)
+	if err == nil {
+		keys, revision = map[string]int64{}, now.Header.Revision
+		err = c.visitKeys(ctx, all, all, revision, func(key string, modified int64) { keys[key] = modified })
+	}
+	if err != nil {
+		return nil, 0, fmt.Errorf("etcd: list all keys: %w", err)
+	}
+	return keys, revision, nil
+}
+
+// visitKeys reads a range in pages. With revision 0, each page has the newest state.
+func (c *conn) visitKeys(ctx context.Context, from, end string, revision int64, visit func(key string, modified int64)) error {
+	for {
 		ctx, cancel := timing.WithTimeout(ctx, rangeTimeout, timing.CallTrips)
-		page, err := c.Get(ctx, from, clientv3.WithRange(clientv3.GetPrefixRangeEnd(directory)), clientv3.WithKeysOnly(), clientv3.WithLimit(keysPerPage))
+		page, err := c.Get(ctx, from, clientv3.WithRange(end), clientv3.WithRev(revision), clientv3.WithKeysOnly(), clientv3.WithLimit(keysPerPage))
 		cancel()
 		if err != nil {
-			return nil, err
+			return err
 		}
 		for _, kv := range page.Kvs {
-			keys = append(keys, string(kv.Key))
+			visit(string(kv.Key), kv.ModRevision)
+			from = string(kv.Key) + "\x00"
 		}
 		if !page.More {
-			return keys, nil
+			return nil
 		}
 	}
 }

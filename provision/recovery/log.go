@@ -3,56 +3,98 @@ package recovery
 import (
 	"context"
 	"errors"
+	"fmt"
+	"math"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/ha-install/ha-install/provision/failure"
+	"github.com/ha-install/ha-install/provision/internal/changelog"
 	"github.com/ha-install/ha-install/provision/snapshot"
 )
 
-// considerLog adds a backup that is derived from the log of changes, if the cluster would be rebuilt from that. A log
+// answerWithin is how long a silent destination may prolong the outage.
+const answerWithin = 5 * time.Second
+
+// archive is what a run knows of the destinations and of the log of changes. It lists each location at most once.
+type archive struct {
+	log         *snapshot.Log
+	withMasters bool
+	taken       []changelog.History // their offers are among this machine's backups now, or have failed
+	warnings    []string
+}
+
+// considerArchive adds what the destinations and the log offer, if the choice of the way can depend on that. A location
 // that cannot be used is only a warning, because the other ways must remain.
-func (rc *recovery) considerLog(ctx context.Context, chosen Way) error {
-	if !rc.Cluster.Spec.Backup.Log {
+func (rc *recovery) considerArchive(ctx context.Context, chosen Way) (err error) {
+	spec, a := rc.Cluster.Spec.Backup, &rc.archive
+	destinations := snapshot.Destinations(rc.Session, spec.Copies)
+	survivor := rc.facts.mostAdvanced()
+	wins := func(revision int64) bool {
+		with := rc.facts
+		with.backup, with.backupRevision, with.backupCluster = "any", revision, survivor.cluster
+		way, _, _ := with.choose(chosen)
+		return way == WayBackup
+	}
+	if !spec.Log && len(destinations) == 0 || !wins(math.MaxInt64) {
 		return nil
 	}
-	with := rc.facts
-	with.backup = "the log"
-	if way, _, _ := with.choose(chosen); way != WayBackup && (way != WaySurvivor || chosen == WaySurvivor) {
-		return nil
-	}
-	if err := rc.deriveFromLog(ctx, with, chosen); err != nil && !errors.Is(err, snapshot.ErrNoLog) {
-		what := err.Error()
-		if refusal, is := errors.AsType[*failure.ConflictError](err); is { // its advice is for restore
-			what = refusal.What + ": " + refusal.Why
+	if a.log == nil {
+		o := snapshot.LogOptions{Directory: rc.Backup.Directory, Expected: rc.backups.want, Lineage: rc.backups.lineage, AnswerWithin: answerWithin, Tell: a.note}
+		if a.log, err = snapshot.NewLog(rc.Cluster.Metadata.Name, o); err != nil {
+			return err
 		}
-		rc.backups.unreadable = append(rc.backups.unreadable, "the log of changes is not used: "+what)
+		rc.Defer(a.log.Close)
+		a.log.Add(ctx, append([]snapshot.Location{snapshot.InDirectory(o.Directory, o.Directory)}, destinations...))
+	}
+	// The masters' logs take many round trips to list, and a survivor usually has all that they have.
+	isAhead := func(c candidate) bool {
+		return c.manifest.ClusterID == survivor.cluster && c.manifest.Snapshot.Revision > survivor.revision
+	}
+	mayLose := wins(rc.backups.lineage.Recorded) || a.log.Passes(survivor.cluster, survivor.revision) || slices.ContainsFunc(rc.backups.candidates, isAhead)
+	if spec.Log && mayLose && !a.withMasters {
+		a.withMasters = true
+		a.log.Add(ctx, snapshot.MasterLocations(rc.Session, nil))
+	}
+	for _, offer := range a.log.Offers() {
+		if !slices.Contains(a.taken, offer.History()) {
+			rc.backups.add(candidateOf(offer))
+		}
 	}
 	return ctx.Err()
 }
 
-func (rc *recovery) deriveFromLog(ctx context.Context, with recoverFacts, chosen Way) error {
-	found := &rc.backups
-	log, err := snapshot.OpenLog(ctx, rc.Session, snapshot.LogOptions{Directory: rc.Backup.Directory, Expected: found.want, Tell: func(text string) {
-		if warning, is := strings.CutPrefix(text, "warning: "); is {
-			found.unreadable = append(found.unreadable, warning)
-		}
-	}})
-	if err != nil {
-		return err
+func (a *archive) note(text string) {
+	if warning, is := strings.CutPrefix(text, "warning: "); is {
+		a.warnings = append(a.warnings, warning)
 	}
-	defer log.Close()
-	base, revision, err := log.Newest()
-	if err != nil {
-		return err
+}
+
+// candidateOf returns a candidate with the promised revision.
+func candidateOf(offer snapshot.Offer) candidate {
+	c := candidate{path: offer.Base.Name() + " at " + offer.Location, manifest: offer.Base.Manifest, offer: &offer}
+	if offer.Revision > c.manifest.Snapshot.Revision {
+		c.path += ", with the log of changes"
+		c.manifest.Snapshot.Revision = offer.Revision
 	}
-	with.backupRevision, with.backupCluster = revision, base.ClusterID
-	if way, _, _ := with.choose(chosen); way != WayBackup {
+	return c
+}
+
+// takeOffer replaces the best candidate with the backup that its offer really gives, on this machine.
+func (rc *recovery) takeOffer(ctx context.Context) error {
+	a, b := &rc.archive, &rc.backups
+	best := b.candidates[0]
+	a.taken, b.candidates = append(a.taken, best.offer.History()), b.candidates[1:]
+	e, err := a.log.Take(ctx, *best.offer, rc.Backup.Directory)
+	if err == nil {
+		b.add(candidate{path: e.Path, manifest: e.Manifest})
 		return nil
 	}
-	e, err := log.Salvage(ctx, rc.Backup.Directory)
-	if err == nil && (len(found.candidates) == 0 || e.Manifest.Snapshot.Revision > found.candidates[0].manifest.Snapshot.Revision) {
-		found.candidates = slices.Insert(found.candidates, 0, candidate{path: e.Path, manifest: e.Manifest})
+	why := err.Error()
+	if refusal, is := errors.AsType[*failure.ConflictError](err); is { // its advice is for restore
+		why = refusal.What
 	}
-	return err
+	a.warnings = append(a.warnings, fmt.Sprintf("left out the backup %s: %s", best.path, why))
+	return ctx.Err()
 }

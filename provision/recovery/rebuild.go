@@ -118,6 +118,9 @@ func (rc *recovery) snapshotSurvivor(into *snapshot.Kept) phase.Phase {
 
 // noSurvivorAdvice lists the options left when no survivor's data is readable.
 func (rc *recovery) noSurvivorAdvice() string {
+	if rc.facts.backup == "" && rc.archive.log == nil && len(snapshot.Destinations(rc.Session, rc.Cluster.Spec.Backup.Copies)) > 0 {
+		return "nothing was rebuilt, and all data is unchanged\nto abandon that data: --way backup looks for a backup at the destinations"
+	}
 	if rc.facts.backup == "" {
 		return "nothing was rebuilt, and all data is unchanged; there is no intact backup"
 	}

@@ -119,7 +119,7 @@ func (rc *recovery) assess(ctx context.Context) (err error) {
 	if rc.moved && chosen == WayNone && !rc.facts.interrupted && !rc.facts.quorum {
 		chosen = WaySurvivor
 	}
-	if err := rc.considerLog(ctx, chosen); err != nil {
+	if err := rc.considerArchive(ctx, chosen); err != nil {
 		return err
 	}
 	if err := rc.chooseWay(ctx, chosen); err != nil {

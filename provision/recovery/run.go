@@ -52,6 +52,7 @@ type recovery struct {
 	note                *state.RestoreNote // of the interrupted or latest recovery; nil if none
 	best                backup.Manifest    // of facts.backup
 	backups             backups
+	archive             archive
 	// moved means that the masters' files have other addresses than their members, so the old data cannot run again.
 	moved bool
 	// atOldAddress are the masters whose files have gone back to an address from before that move.

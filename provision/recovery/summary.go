@@ -33,6 +33,9 @@ func (rc *recovery) summary() string {
 	if origin := rc.best.Origin(); origin != "" {
 		fmt.Fprintf(&b, "moment   %s\n", origin)
 	}
+	if rc.way == WayBackup {
+		b.WriteString(rc.backups.choice())
+	}
 	fmt.Fprintf(&b, "way      %s: %s", cmp.Or(string(rc.way), "none"), rc.why)
 	switch rc.way {
 	case WaySurvivor:
@@ -46,7 +49,7 @@ func (rc *recovery) summary() string {
 	if rc.way == WaySurvivor || rc.way == WayBackup {
 		b.WriteString(rc.cost())
 	}
-	for _, w := range rc.backups.unreadable {
+	for _, w := range rc.backupWarnings() {
 		b.WriteString("\nwarning  " + w)
 	}
 	if away := inventory.HostNames(rc.unreachableHosts()); len(away) > 0 && rc.excludesUnreachable() {

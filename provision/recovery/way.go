@@ -20,7 +20,7 @@ const (
 	WayJoin      Way = "join"       // quorum holds, and bare masters wait to join
 	WayBringBack Way = "bring-back" // start the members that are only stopped; nothing is lost
 	WaySurvivor  Way = "survivor"   // rebuild the cluster from the most advanced member
-	WayBackup    Way = "backup"     // rebuild it from the intact backup with the highest revision
+	WayBackup    Way = "backup"     // rebuild it from the intact backup of its own history with the highest revision
 )
 
 // recoveryMaster is the observed state of one master.
@@ -145,17 +145,24 @@ func (f recoverFacts) missingFiles() string {
 	return strings.Join(all, "; ")
 }
 
-// backupAhead reports whether the backup comes from the same etcd cluster and is ahead of
-// every known survivor revision.
-func (f recoverFacts) backupAhead() bool {
-	var newest recoveryMaster
+// mostAdvanced returns the survivor with the highest known revision, or the zero value.
+func (f recoverFacts) mostAdvanced() (newest recoveryMaster) {
 	for _, m := range f.masters {
 		if (m.answers || m.readOffline) && !m.returned && !m.deposed && m.revision > newest.revision {
 			newest = m
 		}
 	}
+	return newest
+}
+
+// backupAhead reports whether the backup comes from the same etcd cluster and is ahead of
+// every known survivor revision.
+func (f recoverFacts) backupAhead() bool {
+	newest := f.mostAdvanced()
 	return newest.revision > 0 && f.backup != "" && newest.cluster == f.backupCluster && f.backupRevision > newest.revision
 }
+
+const noIntactBackup = "there is no intact backup"
 
 // choose returns the way that loses the least data, and the reason. chosen is the
 // operator's choice, or WayNone. An impossible choice is an error.
@@ -203,7 +210,7 @@ func (f recoverFacts) choose(chosen Way) (Way, string, error) {
 	case chosen == WayBringBack && len(restartable) < majority:
 		return "", "", f.impossible(chosen, fmt.Sprintf("%d reachable masters have their data; quorum needs %d of %d", len(restartable), majority, len(f.masters)))
 	case chosen == WayBackup && f.backup == "":
-		return "", "", f.impossible(chosen, "there is no intact backup")
+		return "", "", f.impossible(chosen, noIntactBackup)
 	case chosen == WaySurvivor && len(survivors) == 0:
 		return "", "", f.impossible(chosen, "no reachable master has its data")
 	case chosen != WayNone:
@@ -217,7 +224,7 @@ func (f recoverFacts) choose(chosen Way) (Way, string, error) {
 	case f.backup != "":
 		return WayBackup, f.withDamage("no reachable master has its data"), nil
 	}
-	return "", "", f.impossible("", "no reachable master has its data, and there is no intact backup")
+	return "", "", f.impossible("", "no reachable master has its data, and "+noIntactBackup)
 }
 
 func (f recoverFacts) refuseEmptied() error {

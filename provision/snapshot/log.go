@@ -5,16 +5,18 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"path/filepath"
 	"slices"
 	"sync"
+	"time"
 
 	"github.com/ha-install/ha-install/inventory"
 	"github.com/ha-install/ha-install/provision/backup"
-	"github.com/ha-install/ha-install/provision/copies"
 	"github.com/ha-install/ha-install/provision/internal/changelog"
 	"github.com/ha-install/ha-install/provision/internal/parallel"
+	"github.com/ha-install/ha-install/provision/internal/restorable"
+	"github.com/ha-install/ha-install/provision/quorum"
 	"github.com/ha-install/ha-install/provision/session"
-	"github.com/ha-install/ha-install/templates"
 )
 
 // LogOptions say where a cluster's log of changes and its full backups are, beside the masters and the inventory's copies.
@@ -24,7 +26,11 @@ type LogOptions struct {
 	// From is the directory of the only full backup to start from. If it is empty, the best one is chosen.
 	From     string
 	Expected backup.Expected
-	Tell     func(string) // gets warnings and progress
+	// Lineage says which history is meant. OpenLog asks the masters instead.
+	Lineage Lineage
+	// AnswerWithin leaves out a location that is silent for that long. With 0, the location's own timeouts apply.
+	AnswerWithin time.Duration
+	Tell         func(string) // gets warnings and progress, each text once
 }
 
 // Log is a cluster's log of changes, merged from all locations, with the full backups that it continues.
@@ -32,18 +38,25 @@ type Log struct {
 	options LogOptions
 	cluster string
 	cache   string
+	// backupsOnly leaves the files of the log out.
+	backupsOnly bool
+
+	stores  []*openStore
+	unread  []error // why locations failed
+	listed  int     // the number of those that did not
 	archive *changelog.Archive
-	places  []*copies.Place
 	bases   []*logBase          // newest first
+	invalid []backup.Entry      // the backups whose manifests cannot be read
 	running []changelog.History // those that the masters have recorded
 }
 
-// logBase is a full backup, here or at a location.
+// logBase is a full backup at one location.
 type logBase struct {
-	backup.Entry
-	place *copies.Place // nil once it is on this machine
-	whole bool
-	bad   bool
+	backup.Entry // its Path is on this machine once it is whole
+	at           *openStore
+	report       backup.Report
+	whole        bool
+	bad          error // why it is left out
 }
 
 // ErrNoLog means that no location has a log of changes.
@@ -51,88 +64,133 @@ var ErrNoLog = errors.New("no log of changes was found on the masters or at the 
 
 // OpenLog lists all locations, and warns of those that fail. The caller closes the log.
 func OpenLog(ctx context.Context, s *session.Session, o LogOptions) (*Log, error) {
-	var telling sync.Mutex
-	l := &Log{options: o, cluster: s.Cluster.Metadata.Name}
-	l.options.Expected.Cluster = l.cluster
-	l.options.Tell = func(text string) {
-		telling.Lock()
-		defer telling.Unlock()
-		o.Tell(text)
-	}
-	var err error
-	if l.cache, err = os.MkdirTemp("", "ha-install-log-"); err != nil {
+	l, err := NewLog(s.Cluster.Metadata.Name, o)
+	if err != nil {
 		return nil, err
 	}
-	l.archive = changelog.NewArchive(l.cluster, l.cache, o.Expected.Openers, l.options.Tell)
-	if err = l.addLocal(ctx); err == nil {
-		l.addLocations(ctx, s)
-		err = l.keepOnly(o.From)
-	}
-	if err = errors.Join(err, ctx.Err()); err != nil {
+	copies := slices.Concat(s.Cluster.Spec.Backup.Copies, o.Also)
+	l.Add(ctx, slices.Concat([]Location{InDirectory(o.Directory, o.Directory)}, Destinations(s, copies), MasterLocations(s, copies)))
+	seen, _ := s.ReadRestoreNotes(ctx) // Add has waited for the masters, and has warned of those that fail
+	l.options.Lineage = ReadLineage(ctx, s, s.Cluster, seen, quorum.Verdict{})
+	if err = errors.Join(l.keepOnly(o.From), ctx.Err()); err != nil {
 		l.Close()
 		return nil, err
 	}
-	slices.SortStableFunc(l.bases, func(a, b *logBase) int { return b.Manifest.Time.Compare(a.Manifest.Time) })
 	return l, nil
+}
+
+// NewLog returns a log without any location. The caller closes it.
+func NewLog(cluster string, o LogOptions) (_ *Log, err error) {
+	var telling sync.Mutex
+	told := map[string]bool{}
+	l := &Log{options: o, cluster: cluster}
+	l.options.Expected.Cluster = cluster
+	l.options.Tell = func(text string) {
+		telling.Lock()
+		defer telling.Unlock()
+		if !told[text] {
+			told[text] = true
+			o.Tell(text)
+		}
+	}
+	if l.cache, err = os.MkdirTemp("", "ha-install-log-"); err != nil {
+		return nil, err
+	}
+	l.forget()
+	return l, nil
+}
+
+// forget drops all that was listed.
+func (l *Log) forget() {
+	l.archive = changelog.NewArchive(l.cluster, l.cache, l.options.Expected.Openers, l.options.Tell)
+	l.listed, l.bases, l.invalid, l.running = 0, nil, nil, nil
 }
 
 // Close ends the connections, and removes the downloaded changes.
 func (l *Log) Close() {
-	for _, p := range l.places {
-		p.Close()
+	for _, s := range l.stores {
+		s.close()
 	}
 	if err := os.RemoveAll(l.cache); err != nil {
 		l.options.Tell("warning: " + err.Error())
 	}
 }
 
-func (l *Log) addLocal(ctx context.Context) error {
-	here, err := backup.In(l.options.Directory, l.cluster).List()
-	if err != nil {
-		return err
-	}
-	l.addBases(here, nil)
-	return l.archive.Add(ctx, changelog.Source{Name: l.options.Directory, Location: changelog.Directory(l.options.Directory)})
+// listing is the full backups of one location, or why it was not read.
+type listing struct {
+	name    string
+	store   *openStore
+	backups []backup.Entry
+	err     error
 }
 
-func (l *Log) addLocations(ctx context.Context, s *session.Session) {
-	onMasters := inventory.BackupCopy{To: string(inventory.CopyMasters) + "://" + templates.BackupDir}
-	masters := copyLocations(s, CopyOptions{To: []inventory.BackupCopy{onMasters}})
-	all := slices.Concat(copyLocations(s, CopyOptions{To: slices.Concat(s.Cluster.Spec.Backup.Copies, l.options.Also)}), masters)
-	type listing struct {
-		place   *copies.Place
-		backups []backup.Entry
-	}
-	found := parallel.Map(all, func(at CopyLocation) (k listing) {
-		var err error
-		if k.place, err = at.Open(ctx); err == nil {
-			k.backups, err = k.place.Backups(ctx, l.cluster)
-		}
-		if err == nil {
-			err = l.archive.Add(ctx, changelog.Source{Name: at.Name, Location: k.place})
-		}
-		if err != nil {
-			l.options.Tell(fmt.Sprintf("warning: %s was not read, and may have newer changes: %v", at.Name, err))
-		}
+// Add lists more locations at once, and warns of those that fail. Their connections end with ctx.
+// Of the copies of one backup, that at the earlier location is preferred.
+func (l *Log) Add(ctx context.Context, all []Location) {
+	found := parallel.Map(all, func(at Location) listing {
+		k := listing{name: at.Name}
+		k.store, k.err = at.connect(ctx, l.cluster, l.options.AnswerWithin, func(ctx context.Context, s *openStore) (err error) {
+			k.backups, err = l.list(ctx, s)
+			return err
+		})
 		return k
 	})
 	for _, k := range found {
-		if k.place != nil {
-			l.places = append(l.places, k.place)
-			l.addBases(k.backups, k.place)
+		if k.store != nil {
+			l.stores = append(l.stores, k.store)
 		}
-	}
-	for _, at := range masters {
-		l.running = append(l.running, l.archive.Histories(at.Name)...)
+		l.note(k)
 	}
 }
 
-func (l *Log) addBases(backups []backup.Entry, at *copies.Place) {
-	for _, e := range backups {
-		if e.Err == nil && e.Manifest.Derived == nil && e.Manifest.IsOf(l.options.Expected) {
-			l.bases = append(l.bases, &logBase{Entry: e, place: at})
+// listAgain replaces all that was listed. Call it only before anything is downloaded.
+func (l *Log) listAgain(ctx context.Context) {
+	l.forget()
+	found := parallel.Map(l.stores, func(s *openStore) listing {
+		backups, err := l.list(ctx, s)
+		return listing{s.at.Name, s, backups, err}
+	})
+	for _, k := range found {
+		l.note(k)
+	}
+}
+
+func (l *Log) list(ctx context.Context, s *openStore) ([]backup.Entry, error) {
+	backups, err := s.Backups(ctx, l.cluster)
+	if err != nil || l.backupsOnly {
+		return backups, err
+	}
+	return backups, l.archive.Add(ctx, changelog.Source{Name: s.at.Name, Location: s.Store})
+}
+
+func (l *Log) note(k listing) {
+	if k.err != nil {
+		l.unread = append(l.unread, k.err)
+		l.options.Tell(fmt.Sprintf("warning: %s was not read, and may have newer changes: %v", k.name, k.err))
+		return
+	}
+	l.listed++
+	for _, e := range k.backups {
+		switch {
+		case e.Err != nil:
+			l.invalid = append(l.invalid, e)
+		case e.Manifest.Derived == nil && e.Manifest.IsOf(l.options.Expected):
+			b := &logBase{Entry: e, at: k.store}
+			l.bases = append(l.bases, b)
+			if e.Incomplete != nil {
+				l.leaveOut(b, fmt.Errorf("%s at %s is incomplete: %w", e.Name(), k.name, e.Incomplete))
+			}
 		}
 	}
+	slices.SortStableFunc(l.bases, func(a, b *logBase) int { return b.Manifest.Time.Compare(a.Manifest.Time) })
+	if k.store.at.onMaster {
+		l.running = append(l.running, l.archive.Histories(k.name)...)
+	}
+}
+
+func (l *Log) leaveOut(b *logBase, why error) {
+	b.bad = why
+	l.options.Tell("warning: left out a backup: " + why.Error())
 }
 
 // keepOnly makes the backup in a directory the only base, unless from is empty.
@@ -144,36 +202,96 @@ func (l *Log) keepOnly(from string) error {
 	if e.Err != nil {
 		return fmt.Errorf("%s: %w", from, e.Err)
 	}
-	l.bases = []*logBase{{Entry: e}}
+	l.bases = []*logBase{{Entry: e, at: &openStore{Store: localStore{}, at: Location{Name: from, local: true}}}}
 	return nil
 }
 
+// errHiddenTrial leaves out a trial's backup whose manifest lacks the mark.
+var errHiddenTrial = errors.New("it is from a trial restore")
+
 // fetch brings a base to this machine and verifies it. It warns of a bad one, and returns false.
 func (l *Log) fetch(ctx context.Context, b *logBase) (bool, error) {
-	if b.whole || b.bad {
+	if b.whole || b.bad != nil {
 		return b.whole, nil
 	}
-	var r backup.Report
+	if !b.at.at.local {
+		l.options.Tell(fmt.Sprintf("fetching the backup %s from %s", backup.Name(b.Manifest.Time), b.at.at.Name))
+	}
 	var err error
-	if b.place != nil {
-		l.options.Tell(fmt.Sprintf("fetching the backup %s from %s", backup.Name(b.Manifest.Time), b.place))
-		r, err = b.place.Fetch(ctx, b.Path, l.options.Directory, l.options.Expected)
-	} else if r, err = backup.Verify(ctx, b.Path, l.options.Expected); err == nil {
-		err = r.Err()
+	b.report, err = b.at.Fetch(ctx, b.Path, l.options.Directory, l.options.Expected)
+	if err == nil && l.options.From == "" && l.options.Lineage.MayHideTrial(b.Manifest) {
+		err = l.refuseTrial(b)
 	}
 	switch {
 	case err == nil:
-		b.Entry, b.place, b.whole = backup.Read(r.Path), nil, true
+		b.Entry, b.whole = backup.Read(b.report.Path), true
 	case ctx.Err() != nil || errors.As(err, new(*backup.LocalError)) || l.options.From != "":
 		return false, err
 	default:
-		b.bad = true
-		l.options.Tell("warning: left out a backup: " + err.Error())
+		l.leaveOut(b, err)
 	}
 	return b.whole, nil
 }
 
+// refuseTrial looks into a verified snapshot. If it is a trial's, so are all backups of its history.
+func (l *Log) refuseTrial(b *logBase) error {
+	marks, err := backup.Records(filepath.Join(b.report.Path, backup.SnapshotFile), IsTrialKey)
+	if err != nil || len(marks) == 0 {
+		return err
+	}
+	for _, other := range l.bases {
+		if other.Manifest.ClusterID == b.Manifest.ClusterID {
+			other.Manifest.Snapshot.Trial = true
+		}
+	}
+	return fmt.Errorf("%s: %w", b.report.Path, errHiddenTrial)
+}
+
 // basesOf returns the backups of a history that are not known to be bad, newest first.
 func (l *Log) basesOf(h changelog.History) []*logBase {
-	return slices.DeleteFunc(slices.Clone(l.bases), func(b *logBase) bool { return b.bad || changelog.HistoryOf(b.Manifest) != h })
+	return slices.DeleteFunc(slices.Clone(l.bases), func(b *logBase) bool { return b.bad != nil || changelog.HistoryOf(b.Manifest) != h })
+}
+
+// newestSpan asks the judge what the locations promise together, without what has turned out to be bad. The base is nil
+// if that is nothing. The newest backup counts, because a new install with the same CAs repeats the revisions. Only one
+// from a member without quorum may hold less than an older one.
+func (l *Log) newestSpan(h changelog.History) (restorable.Span, *logBase) {
+	bases := l.basesOf(h)
+	if len(bases) == 0 {
+		return restorable.Span{}, nil
+	}
+	held := restorable.Holdings{Files: l.archive.Files()}
+	for _, b := range bases {
+		held.Backups = append(held.Backups, b.Entry)
+	}
+	spans := restorable.Judge(held)
+	if len(spans) == 0 { // a named backup may be derived or incomplete
+		return restorable.Span{Base: bases[0].Entry}, bases[0]
+	}
+	span := spans[0]
+	if !span.Base.Manifest.Quorum {
+		span, _ = spans.Newest()
+	}
+	return span, bases[slices.IndexFunc(bases, func(b *logBase) bool { return b.Manifest.Digest == span.Base.Manifest.Digest })]
+}
+
+// Offer is the newest state of one history that the locations promise.
+type Offer struct {
+	restorable.Span
+	Location string // of the span's backup
+}
+
+// Offers returns one offer for each history that has a backup. It downloads nothing.
+func (l *Log) Offers() (all []Offer) {
+	for _, h := range l.histories() {
+		if span, b := l.newestSpan(h.name); b != nil {
+			all = append(all, Offer{span, b.at.at.Name})
+		}
+	}
+	return all
+}
+
+// Passes reports whether any backup or file of a cluster ID has more than a revision, even beyond a gap.
+func (l *Log) Passes(cluster quorum.MemberID, revision int64) bool {
+	return slices.ContainsFunc(l.histories(), func(h logHistory) bool { return h.name.ClusterID() == cluster.String() && h.revision > revision })
 }

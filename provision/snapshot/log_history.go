@@ -15,18 +15,19 @@ import (
 type logHistory struct {
 	name       changelog.History
 	start, end time.Time
-	logged     bool // it has files, and not only backups
+	revision   int64 // the highest
+	logged     bool  // it has files, and not only backups
 }
 
 // histories returns the one that ends last first.
 func (l *Log) histories() (all []logHistory) {
-	note := func(name changelog.History, t time.Time, logged bool) {
+	note := func(name changelog.History, t time.Time, revision int64, logged bool) {
 		i := slices.IndexFunc(all, func(h logHistory) bool { return h.name == name })
 		if i < 0 {
 			i, all = len(all), append(all, logHistory{name: name, start: t, end: t})
 		}
 		h := &all[i]
-		h.logged = h.logged || logged
+		h.logged, h.revision = h.logged || logged, max(h.revision, revision)
 		if t.Before(h.start) {
 			h.start = t
 		}
@@ -35,58 +36,127 @@ func (l *Log) histories() (all []logHistory) {
 		}
 	}
 	for _, f := range l.archive.Files() {
-		note(f.History, f.Time, true)
+		note(f.History, f.Time, f.Last, true)
 	}
 	for _, b := range l.bases {
-		note(changelog.HistoryOf(b.Manifest), b.Manifest.Time, false)
+		note(changelog.HistoryOf(b.Manifest), b.Manifest.Time, b.Manifest.Snapshot.Revision, false)
 	}
 	slices.SortStableFunc(all, func(a, b logHistory) int { return b.end.Compare(a.end) })
 	return all
 }
 
+// sample returns the manifest of a history's newest backup. Without one, it has only the cluster ID.
+func (l *Log) sample(h logHistory) (m backup.Manifest) {
+	if i := slices.IndexFunc(l.bases, func(b *logBase) bool { return changelog.HistoryOf(b.Manifest) == h.name }); i >= 0 {
+		return l.bases[i].Manifest
+	}
+	_ = m.ClusterID.UnmarshalText([]byte(h.name.ClusterID())) // a stray name is of no history that the lineage knows
+	return m
+}
+
+func (l *Log) standing(h logHistory) Standing { return l.options.Lineage.Standing(l.sample(h)) }
+
+// isBarred reports whether a history is a trial's, although none is meant. A trial may look into production's past.
+func (l *Log) isBarred(h logHistory) bool {
+	return l.options.From == "" && !l.options.Lineage.Trial && l.standing(h) == OtherKind
+}
+
 // eligible returns the histories in which a moment may lie. A named backup chooses its own.
 func (l *Log) eligible() []logHistory {
-	return slices.DeleteFunc(l.histories(), func(h logHistory) bool { return l.options.From != "" && len(l.basesOf(h.name)) == 0 })
+	return slices.DeleteFunc(l.histories(), func(h logHistory) bool { return l.options.From != "" && len(l.basesOf(h.name)) == 0 || l.isBarred(h) })
 }
 
 // handoverSlack is how long a cluster may seem to outlive the start of its successor, by different clocks.
 const handoverSlack = time.Minute
 
-// newestHistory returns the history with the newest change.
+// newestHistory is currentHistory for callers that need a log.
 func (l *Log) newestHistory() (logHistory, error) {
-	all := l.eligible()
-	if !slices.ContainsFunc(all, func(h logHistory) bool { return h.logged }) {
+	if !slices.ContainsFunc(l.eligible(), func(h logHistory) bool { return h.logged }) {
 		return logHistory{}, ErrNoLog
 	}
-	newest := all[0]
-	h, err := l.oneOf(slices.DeleteFunc(all, func(h logHistory) bool { return h != newest && !h.end.After(newest.start.Add(handoverSlack)) }))
-	if other := l.histories()[0]; err == nil && other != h {
+	return l.currentHistory()
+}
+
+// currentHistory returns the history that the cluster runs, or ran last. At least one must be eligible.
+func (l *Log) currentHistory() (logHistory, error) {
+	all := l.eligible()
+	newest := l.nearestKin(all)[0]
+	rivals := slices.DeleteFunc(all, func(h logHistory) bool { return h != newest && !h.end.After(newest.start.Add(handoverSlack)) })
+	h, err := l.oneOf(rivals)
+	if other := l.histories()[0]; err == nil && other != h && (!slices.Contains(rivals, other) || oneCluster(rivals)) {
 		l.options.Tell("warning: another history has newer changes, which are left out: " + l.describe(other))
 	}
 	return h, err
 }
 
+// nearestKin returns the histories with the best standing.
+func (l *Log) nearestKin(all []logHistory) []logHistory {
+	best := OtherKind
+	for _, h := range all {
+		best = min(best, l.standing(h))
+	}
+	return slices.DeleteFunc(slices.Clone(all), func(h logHistory) bool { return l.standing(h) != best })
+}
+
+func (l *Log) recordedOnMasters(all []logHistory) []logHistory {
+	return slices.DeleteFunc(slices.Clone(all), func(h logHistory) bool { return !slices.Contains(l.running, h.name) })
+}
+
+// successors leaves out each history that another one has replaced on the same hosts. Both have the same minutes if old
+// masters came back after a recovery, which has lifted the revisions. Spare hosts in a network of their own may have the
+// same addresses, so without the masters' own logs the successor must also have outlived the other.
+func (l *Log) successors(all []logHistory) []logHistory {
+	return slices.DeleteFunc(slices.Clone(all), func(h logHistory) bool {
+		addresses := l.sample(h).PeerAddresses()
+		return slices.ContainsFunc(all, func(next logHistory) bool {
+			sameMasters := slices.Contains(l.running, h.name) && slices.Contains(l.running, next.name)
+			sameAddress := slices.ContainsFunc(l.sample(next).PeerAddresses(), func(a string) bool { return slices.Contains(addresses, a) })
+			return next.revision > h.revision && (sameMasters || sameAddress && next.end.After(h.end.Add(handoverSlack)))
+		})
+	})
+}
+
+func oneCluster(all []logHistory) bool {
+	return !slices.ContainsFunc(all, func(h logHistory) bool { return h.name.ClusterID() != all[0].name.ClusterID() })
+}
+
 // oneOf chooses among histories that all have the moment, as two clusters with one name and one destination do.
-// Only the masters of the inventory can tell which is meant.
+// It names them all, and says why it takes one.
 func (l *Log) oneOf(all []logHistory) (logHistory, error) {
-	oneCluster := func(some []logHistory) bool {
-		return len(some) > 0 && !slices.ContainsFunc(some, func(h logHistory) bool { return h.name.ClusterID() != some[0].name.ClusterID() })
+	left, why := all, ""
+	for _, rule := range []struct {
+		narrow func([]logHistory) []logHistory
+		why    string
+	}{
+		{l.nearestKin, "it is " + l.options.Lineage.Describe(l.sample(l.nearestKin(all)[0]))},
+		{l.recordedOnMasters, "only its log is on these masters"},
+		{l.successors, "it has replaced the others on the same hosts"},
+	} {
+		if fewer := rule.narrow(left); len(fewer) > 0 && !oneCluster(left) {
+			left, why = fewer, rule.why
+		}
 	}
-	if oneCluster(all) {
-		return all[0], nil
+	if !oneCluster(left) {
+		return logHistory{}, &failure.ConflictError{
+			What: "several histories of " + l.cluster + " have that moment", Why: l.describeAll(all),
+			Run: "the same command with --from, and a backup of the history that you mean",
+		}
 	}
-	if ours := slices.DeleteFunc(slices.Clone(all), func(h logHistory) bool { return !slices.Contains(l.running, h.name) }); oneCluster(ours) {
-		l.options.Tell("warning: several clusters of this name have recorded that moment; took the one on these masters: " + l.describe(ours[0]))
-		return ours[0], nil
+	h := left[0]
+	if why != "" {
+		l.options.Tell(fmt.Sprintf("warning: several histories have that moment; took etcd cluster %s, because %s; %s", h.name.ClusterID(), why, l.describeAll(all)))
 	}
-	return logHistory{}, &failure.ConflictError{
-		What: "several histories of " + l.cluster + " have that moment", Why: l.describeAll(all),
-		Run: "the same command with --from, and a backup of the history that you mean",
+	if l.options.From == "" && l.standing(h) == OtherKind {
+		l.options.Tell("warning: these masters run a trial, and that moment is production's: " + l.describe(h))
 	}
+	return h, nil
 }
 
 func (l *Log) describe(h logHistory) string {
 	text := fmt.Sprintf("etcd cluster %s, from %s to %s", h.name.ClusterID(), stamp(h.start), stamp(h.end))
+	if l.sample(h).Snapshot.Trial {
+		text += ", a trial"
+	}
 	bases := l.basesOf(h.name)
 	switch {
 	case len(bases) == 0 && l.options.From != "":

@@ -46,25 +46,25 @@ func (l *Log) BackupAt(ctx context.Context, at Moment, directory string) (backup
 	return l.derive(ctx, p, at.Text, directory)
 }
 
-// Newest returns the newest backup of the newest history, with the revision that the log promises to add. It downloads nothing.
-func (l *Log) Newest() (base backup.Manifest, revision int64, err error) {
-	h, err := l.newestHistory()
-	if err != nil {
-		return base, 0, err
-	}
-	bases := l.basesOf(h.name)
-	if len(bases) == 0 {
-		return base, 0, l.noBase(h)
-	}
-	return bases[0].Manifest, l.archive.Reach(bases[0].Manifest, math.MaxInt64), nil
-}
-
 // Salvage is BackupAt for the newest state that can be reached. It stops at a gap, and warns of it.
 func (l *Log) Salvage(ctx context.Context, directory string) (backup.Entry, error) {
 	p, err := l.latest(ctx)
 	if err != nil {
 		return backup.Entry{}, err
 	}
+	return l.salvage(ctx, p, directory)
+}
+
+// Take is Salvage for the history of an offer. Files may hold less than their names promise, and then so does the result.
+func (l *Log) Take(ctx context.Context, o Offer, directory string) (backup.Entry, error) {
+	p, err := l.latestOf(ctx, o.History())
+	if err != nil {
+		return backup.Entry{}, err
+	}
+	return l.salvage(ctx, p, directory)
+}
+
+func (l *Log) salvage(ctx context.Context, p point, directory string) (backup.Entry, error) {
 	if p.chain.Beyond != nil {
 		l.options.Tell("warning: " + p.gap())
 	}
@@ -84,7 +84,20 @@ func (l *Log) latest(ctx context.Context) (point, error) {
 	if !h.logged {
 		l.options.Tell("warning: the newest history has only backups: " + l.describe(h))
 	}
-	for _, b := range l.basesOf(h.name) {
+	p, err := l.latestOf(ctx, h.name)
+	if err != nil && l.isBarred(h) { // only its snapshot has shown that
+		return l.latest(ctx)
+	}
+	return p, err
+}
+
+// latestOf asks the judge again each time that a backup turns out to be bad.
+func (l *Log) latestOf(ctx context.Context, h changelog.History) (point, error) {
+	for {
+		_, b := l.newestSpan(h)
+		if b == nil {
+			return point{}, l.noBase(h)
+		}
 		whole, err := l.fetch(ctx, b)
 		if err != nil {
 			return point{}, err
@@ -94,12 +107,11 @@ func (l *Log) latest(ctx context.Context) (point, error) {
 			return point{b, chain, chain.Last}, err
 		}
 	}
-	return point{}, l.noBase(h)
 }
 
-func (l *Log) noBase(h logHistory) error {
+func (l *Log) noBase(h changelog.History) error {
 	return &failure.ConflictError{
-		What: "no intact backup precedes the log of etcd cluster " + h.name.ClusterID(), Why: l.describeAll(l.histories()),
+		What: "no intact backup precedes the log of etcd cluster " + h.ClusterID(), Why: l.describeAll(l.histories()),
 		Run: "the same command with --from, and a backup of an earlier history",
 	}
 }
@@ -207,7 +219,7 @@ func (l *Log) unreachable(revision int64) error {
 	}
 	var best int64
 	for _, b := range l.bases {
-		if b.bad || b.Manifest.Snapshot.Revision > revision {
+		if b.bad != nil || b.Manifest.Snapshot.Revision > revision {
 			continue
 		}
 		if last := l.archive.Reach(b.Manifest, revision); last > best {
