@@ -16,7 +16,7 @@ import (
 // BackupCopy is one destination for copies of backups.
 type BackupCopy struct {
 	// The destination: s3://bucket/prefix, sftp://user@host:port/dir, or masters:///dir for a directory on
-	// every master.
+	// every master. In an SFTP address, /~/dir is below the user's home.
 	To string `json:"to"`
 	// How to log in to an SFTP server. It inherits nothing from spec.ssh. The user and port belong in the
 	// URL, and sudo does not apply. A schedule needs identityFiles, and cannot use an agent or a bastion.
@@ -24,7 +24,8 @@ type BackupCopy struct {
 	// The URL of the S3 server. Only a loopback address may use http://. Default: Amazon's server for the
 	// region.
 	Endpoint string `json:"endpoint,omitempty"`
-	// The S3 region. Default: us-east-1.
+	// The S3 region. Default: the one that the storage names, after a first try with $AWS_REGION or else
+	// us-east-1.
 	Region string `json:"region,omitempty"`
 	// A file with the S3 keys, in the format of ~/.aws/credentials: aws_access_key_id and
 	// aws_secret_access_key under [default]. The path is relative to the inventory, or starts with ~/.

@@ -10,6 +10,7 @@ import (
 	"strings"
 
 	"github.com/pelletier/go-toml/v2"
+	"golang.org/x/net/http/httpproxy"
 
 	"github.com/ha-install/ha-install/inventory"
 	"github.com/ha-install/ha-install/inventory/serverurl"
@@ -71,12 +72,9 @@ func proxyFiles(c *inventory.Cluster, login string) ([]File, error) {
 		if v[1] == "" {
 			continue
 		}
-		u, err := serverurl.Parse(v[1], "http")
+		u, err := proxyURL(v[1], login)
 		if err != nil {
 			return nil, err
-		}
-		if user, password, given := strings.Cut(login, ":"); given {
-			u.User = url.UserPassword(user, password) // escapes quotes and backslashes, which systemd would interpret
 		}
 		text = fmt.Appendf(text, "%s=%s\n", v[0], u)
 	}
@@ -85,6 +83,25 @@ func proxyFiles(c *inventory.Cluster, login string) ([]File, error) {
 		list = append(list, File{Path: at, Mode: 0o644, Content: []byte(Header + ".\n[Service]\nEnvironmentFile=-" + ProxyPath + "\n")})
 	}
 	return list, nil
+}
+
+func proxyURL(address, login string) (*url.URL, error) {
+	u, err := serverurl.Parse(address, "http")
+	if user, password, given := strings.Cut(login, ":"); given && err == nil {
+		u.User = url.UserPassword(user, password) // escapes quotes and backslashes, which systemd would interpret
+	}
+	return u, err
+}
+
+// ProxyFor returns the proxy through which a node reaches a URL, with its login, or nil. It decides as containerd does.
+func ProxyFor(c *inventory.Cluster, login string, to *url.URL) (*url.URL, error) {
+	p := c.Spec.Proxy
+	config := httpproxy.Config{HTTPProxy: p.HTTP, HTTPSProxy: cmp.Or(p.HTTPS, p.HTTP), NoProxy: strings.Join(noProxy(c), ",")}
+	proxy, err := config.ProxyFunc()(to)
+	if err != nil || proxy == nil {
+		return nil, err
+	}
+	return proxyURL(proxy.String(), login)
 }
 
 // noProxy lists what a node reaches directly. Of the hosts, it has only the control plane nodes:

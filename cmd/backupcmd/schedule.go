@@ -112,7 +112,7 @@ func newBackupReceive() *cobra.Command {
 // newBackupTurn is what the timer on a master runs.
 func newBackupTurn() *cobra.Command {
 	var config string
-	var check bool
+	var check, skipDestinations bool
 	c := &cobra.Command{
 		Use:    "turn",
 		Short:  "On a master: take the backup that is due, if it is this master's turn",
@@ -120,13 +120,17 @@ func newBackupTurn() *cobra.Command {
 		Args:   cli.UsageArgs(cobra.NoArgs),
 	}
 	c.Flags().StringVar(&config, "config", autobackup.ScheduledRunConfig, "configuration file written by backup schedule")
-	c.Flags().BoolVar(&check, "check", false, "only check that this master could take a backup")
+	c.Flags().BoolVar(&check, "check", false, "only check that this master could take a backup, and keep it at each destination")
+	c.Flags().BoolVar(&skipDestinations, "skip-destinations", false, "with --check: leave the destinations out")
 	c.RunE = func(c *cobra.Command, _ []string) error {
 		turn, err := autobackup.LoadScheduledRun(config, c.Root().Version)
 		if err != nil {
 			return err
 		}
 		if check {
+			if skipDestinations {
+				turn.Config.Copies = nil
+			}
 			return turn.Check(c.Context())
 		}
 		run := &phase.Runner{Events: func(e phase.Event) {

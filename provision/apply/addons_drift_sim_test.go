@@ -140,7 +140,7 @@ func TestTheKeysOfBackupCopiesDelayNoRepair(t *testing.T) {
 	t.Parallel()
 	inShopOf(t, scenario.InstalledState(t, clusters.Prod(), clusters.Prod()), func(s shop) {
 		c, keys := scenario.BackedUpEvery(s.cluster(nil), "6h"), filepath.Join(s.dir, "keys")
-		c.Spec.Backup.Copies = []inventory.BackupCopy{{To: "s3://bucket/prefix", CredentialsFile: keys}}
+		c.Spec.Backup.Copies = []inventory.BackupCopy{{To: "s3://bucket/prefix", Endpoint: "https://127.0.0.1:1", CredentialsFile: keys}}
 		s.write(keys, "[default]\naws_access_key_id = tester\naws_secret_access_key = "+scenario.FakeSecretKey+"\n")
 		scenario.MustApply(s.t, s.World, c, s.dir)
 		if err := os.Remove(keys); err != nil {

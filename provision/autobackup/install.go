@@ -114,7 +114,7 @@ func tellLeftOut(s *session.Session) phase.Phase {
 func backupTimer(k *node.Kit) timer {
 	s := k.Session
 	return timer{
-		phase: declared.BackupsName, units: declared.BackupUnits(s.Cluster), check: backupCheck, program: program,
+		phase: declared.BackupsName, units: declared.BackupUnits(s.Cluster), check: backupCheckFor(k), program: program,
 		declare: func(ctx context.Context, d declared.Host, labelled bool) (declared.Set, error) {
 			keys, err := copyCredentials(ctx, s)
 			if err != nil {

@@ -68,7 +68,7 @@ func credentialsOf(ctx context.Context, s *session.Session, i int) (k templates.
 		}
 		k.Address, k.Port, k.User, k.Identities, k.KnownHosts = config.Address, config.Port, config.User, p.Identities, p.KnownHosts
 	case inventory.CopyS3:
-		if k.Credentials, k.From, k.CA, err = copies.BucketKeys(c, s.BaseDir); err != nil {
+		if k.Credentials, k.From, k.CA, err = bucketKeys(s, c); err != nil {
 			return k, refused(err, fmt.Sprintf("name a file with long-lived keys in spec.backup.copies[%d].credentialsFile, then the same command again", i))
 		}
 	}

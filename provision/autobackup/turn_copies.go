@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"net"
 	"net/url"
-	"os"
 	"path"
 	"slices"
 	"strconv"
@@ -285,19 +284,4 @@ func (t ScheduledRun) receiverTLS(ctx context.Context) (*tls.Config, error) {
 		return nil, fmt.Errorf("etcd's own certificate: %w", err)
 	}
 	return &tls.Config{ClientCAs: cfg.RootCAs, Certificates: []tls.Certificate{pair}}, nil
-}
-
-// checkCopies checks that the credentials for all locations are on this host. It makes
-// no connections.
-func (t ScheduledRun) checkCopies(ctx context.Context) error {
-	for _, file := range t.Config.KeyFiles() {
-		if _, err := os.Stat(file); err != nil {
-			return err
-		}
-	}
-	if len(t.Config.ReceivesIn()) == 0 {
-		return nil
-	}
-	_, err := t.receiverTLS(ctx)
-	return err
 }

@@ -35,12 +35,8 @@ type bucket struct {
 	client      atomic.Pointer[regionalClient]
 }
 
-func newBucket(c inventory.BackupCopy, baseDir string, proxy *url.URL) (*bucket, error) {
-	at, err := c.Destination()
-	if err != nil {
-		return nil, err
-	}
-	b := &bucket{name: at.Host, prefix: at.Dir, regionIsSet: c.Region != "", transport: &transport{}}
+func newBucket(c inventory.BackupCopy, at inventory.CopyDestination, baseDir string) (b *bucket, err error) {
+	b = &bucket{name: at.Host, prefix: at.Dir, regionIsSet: c.Region != "", transport: &transport{}}
 	if c.Endpoint != "" {
 		if b.endpoint, err = url.Parse(c.Endpoint); err != nil {
 			return nil, errors.New("endpoint: not a URL") // not quoted: it may hold a password
@@ -49,8 +45,10 @@ func newBucket(c inventory.BackupCopy, baseDir string, proxy *url.URL) (*bucket,
 	if b.transport.Transport, err = transportFor(b.secure(), sshconn.Absolute(c.CAFile, baseDir)); err != nil {
 		return nil, err
 	}
-	if proxy != nil {
-		b.transport.through(proxy)
+	if proxy := profileIn(sshconn.Absolute(c.CredentialsFile, baseDir))[proxyKey]; proxy != "" {
+		if err := b.transport.through(proxy); err != nil {
+			return nil, err
+		}
 	}
 	b.line = newLine(b.transport.CloseIdleConnections)
 	if b.keys, _, b.source, err = findCredentials(sshconn.Absolute(c.CredentialsFile, baseDir)); err != nil {

@@ -47,15 +47,6 @@ func firstRegion(c inventory.BackupCopy, baseDir string) string {
 
 func amazonHost(region string) string { return "s3." + region + ".amazonaws.com" }
 
-// BucketURL returns the address of the storage of an S3 destination, to decide whether a proxy applies.
-func BucketURL(c inventory.BackupCopy, baseDir string) (*url.URL, error) {
-	if c.Endpoint != "" {
-		return url.Parse(c.Endpoint)
-	}
-	at, err := c.Destination()
-	return &url.URL{Scheme: "https", Host: at.Host + "." + amazonHost(firstRegion(c, baseDir))}, err
-}
-
 func (b *bucket) clientFor(region string) (*regionalClient, error) {
 	address := amazonHost(region)
 	if b.endpoint != nil {

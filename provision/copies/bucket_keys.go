@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
+	"net/url"
 	"os"
 	"strings"
 
@@ -63,13 +64,38 @@ func BucketKeys(c inventory.BackupCopy, baseDir string) (keys []byte, source str
 	return keys, source, ca, err
 }
 
-// usersRegion returns the region of the environment, or else that of the profile in a credentials file, or "".
-func usersRegion(file string) string {
-	region := cmp.Or(os.Getenv("AWS_REGION"), os.Getenv("AWS_DEFAULT_REGION"))
-	if region == "" && file != "" {
-		text, _ := usertext.ReadFile(file, usertext.Lines) // findCredentials reports both errors
-		profile, _ := readProfile(text, profileName())
-		region = profile["region"]
+// proxyKey is the setting of a master's credentials file that holds the proxy's URL, with its login.
+// Only root reads that file, whereas systemd shows a unit's environment to everybody.
+const proxyKey = "ha_install_proxy"
+
+// WithProxy adds a proxy to the keys from BucketKeys, if proxyFor has one for the storage's address.
+func WithProxy(keys []byte, c inventory.BackupCopy, baseDir string, proxyFor func(*url.URL) (*url.URL, error)) ([]byte, error) {
+	at, err := c.Destination()
+	if err != nil {
+		return nil, err
 	}
-	return regionName.FindString(region)
+	storage, err := url.Parse(cmp.Or(c.Endpoint, "https://"+at.Host+"."+amazonHost(firstRegion(c, baseDir))))
+	if err != nil {
+		return nil, errors.New("endpoint: not a URL") // not quoted: it may hold a password
+	}
+	proxy, err := proxyFor(storage)
+	if err != nil || proxy == nil {
+		return keys, err
+	}
+	return fmt.Appendf(keys, "%s = %s\n", proxyKey, proxy), nil
+}
+
+// profileIn returns the settings in a credentials file, or none.
+func profileIn(file string) map[string]string {
+	if file == "" {
+		return nil
+	}
+	text, _ := usertext.ReadFile(file, usertext.Lines) // findCredentials reports both errors
+	profile, _ := readProfile(text, profileName())
+	return profile
+}
+
+// usersRegion returns the region of the environment, or else that of a credentials file, or "".
+func usersRegion(file string) string {
+	return regionName.FindString(cmp.Or(os.Getenv("AWS_REGION"), os.Getenv("AWS_DEFAULT_REGION"), profileIn(file)["region"]))
 }

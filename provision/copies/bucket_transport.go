@@ -37,7 +37,11 @@ func (t *transport) RoundTrip(r *http.Request) (*http.Response, error) {
 }
 
 // through sends all requests through a proxy.
-func (t *transport) through(proxy *url.URL) {
+func (t *transport) through(address string) error {
+	proxy, err := url.Parse(address)
+	if err != nil {
+		return fmt.Errorf("%s: not a URL", proxyKey) // not quoted: it may hold a password
+	}
 	password, _ := proxy.User.Password()
 	redact.AddLogin(proxy.User.Username(), password)
 	t.proxy = proxy
@@ -51,6 +55,7 @@ func (t *transport) through(proxy *url.URL) {
 		}
 		return fmt.Errorf("the proxy does not connect to the storage (%s)", answer.Status)
 	}
+	return nil
 }
 
 // explain names the proxy in an error that did not come from the storage.

@@ -7,7 +7,6 @@ import (
 	"context"
 	"fmt"
 	"io"
-	"net/url"
 	"strings"
 
 	"github.com/ha-install/ha-install/inventory"
@@ -59,18 +58,13 @@ func Open(ctx context.Context, c inventory.BackupCopy, baseDir string) (*Place, 
 		}
 		return OnServer(ctx, c, config)
 	case inventory.CopyS3:
-		return InBucket(c, baseDir, nil)
+		b, err := newBucket(c, at, baseDir)
+		if err != nil {
+			return nil, fmt.Errorf("%s: %w", c.To, err)
+		}
+		return &Place{name: c.To, files: b, explain: b.transport.explain, line: b.line}, nil
 	}
 	return nil, fmt.Errorf("%s: %s:// needs an inventory to find its hosts", c.To, at.Scheme)
-}
-
-// InBucket creates an S3 client without sending a request. If proxy is nil, the environment's applies.
-func InBucket(c inventory.BackupCopy, baseDir string, proxy *url.URL) (*Place, error) {
-	b, err := newBucket(c, baseDir, proxy)
-	if err != nil {
-		return nil, fmt.Errorf("%s: %w", c.To, err)
-	}
-	return &Place{name: c.To, files: b, explain: b.transport.explain, line: b.line}, nil
 }
 
 // ServerConfig says how an SFTP server is reached from this machine.

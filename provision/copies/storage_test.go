@@ -2,13 +2,18 @@ package copies
 
 import (
 	"context"
+	"encoding/base64"
 	"errors"
 	"fmt"
 	"io"
+	"net"
 	"net/http"
+	"net/http/httptest"
+	"net/url"
 	"os"
 	"path/filepath"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -190,5 +195,67 @@ func TestAProbeNamesTheStepThatFails(t *testing.T) {
 		if text := fmt.Sprint(opens(t, s.Copy).Probe(bg, "prod")); !strings.Contains(text, want) || !strings.Contains(text, "s3:DeleteObject") {
 			t.Errorf("%s: %s", method, text)
 		}
+	}
+}
+
+// tunnels starts a proxy that demands a login, and connects to one address only. It counts its tunnels.
+func tunnels(t *testing.T, login, to string) (*url.URL, *atomic.Int32) {
+	var made atomic.Int32
+	proxy := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if r.Header.Get("Proxy-Authorization") != "Basic "+base64.StdEncoding.EncodeToString([]byte(login)) {
+			w.WriteHeader(http.StatusProxyAuthRequired)
+			return
+		}
+		if r.Host != to {
+			w.WriteHeader(http.StatusForbidden)
+			return
+		}
+		out, err := net.Dial("tcp", to)
+		if err != nil {
+			t.Error(err)
+			return
+		}
+		defer out.Close()
+		in, _, err := http.NewResponseController(w).Hijack()
+		if err != nil {
+			t.Error(err)
+			return
+		}
+		made.Add(1)
+		fmt.Fprint(in, "HTTP/1.1 200 OK\r\n\r\n")
+		go func() { _, _ = io.Copy(in, out); in.Close() }()
+		_, _ = io.Copy(out, in)
+	}))
+	t.Cleanup(proxy.Close)
+	return &url.URL{Scheme: "http", Host: proxy.Listener.Addr().String()}, &made
+}
+
+func TestAMasterReachesABucketThroughTheProxy(t *testing.T) {
+	t.Parallel()
+	const password = `s3cr3t #;"@/%`
+	s, forbidden := s3server.NewMock(t), s3server.NewMock(t)
+	proxy, made := tunnels(t, "nodes:"+password, strings.TrimPrefix(s.Copy.Endpoint, "https://"))
+	for _, r := range []struct {
+		at             *s3server.Mock
+		password, want string
+	}{
+		{s, password, "<nil>"},
+		{s, "s3cr3t-of-last-year", "refuses the login of spec.proxy.credentialsFile"},
+		{forbidden, password, "list it in spec.proxy.noProxy"},
+	} {
+		onMaster := r.at.Copy
+		keys, _, _, err := BucketKeys(onMaster, "")
+		must(t, err)
+		proxy.User = url.UserPassword("nodes", r.password)
+		keys, err = WithProxy(keys, onMaster, "", func(*url.URL) (*url.URL, error) { return proxy, nil })
+		must(t, err)
+		onMaster.CredentialsFile = filepath.Join(t.TempDir(), "credentials")
+		must(t, os.WriteFile(onMaster.CredentialsFile, keys, 0o600))
+		if text := fmt.Sprint(opens(t, onMaster).Probe(bg, "prod")); !strings.Contains(text, r.want) || strings.Contains(text, "s3cr3t") {
+			t.Errorf("got %s, want %s", text, r.want)
+		}
+	}
+	if direct := forbidden.Requests(); made.Load() == 0 || len(direct) > 0 {
+		t.Errorf("%d tunnels, and past the proxy: %q", made.Load(), direct)
 	}
 }

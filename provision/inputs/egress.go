@@ -3,6 +3,7 @@ package inputs
 import (
 	"errors"
 	"fmt"
+	"net/url"
 	"strings"
 
 	"k8s.io/client-go/util/cert"
@@ -21,6 +22,17 @@ func EgressFiles(s *session.Session) ([]templates.File, error) {
 		return nil, errors.Join(wrong...)
 	}
 	return templates.EgressFiles(s.Cluster, e)
+}
+
+// ProxyFor returns the proxy through which a node reaches a URL, with its login, or nil.
+func ProxyFor(s *session.Session, to *url.URL) (_ *url.URL, err error) {
+	var login string
+	if file := s.Cluster.Spec.Proxy.CredentialsFile; file != "" {
+		if login, err = readLogin(s.Path(file)); err != nil {
+			return nil, fmt.Errorf("spec.proxy.credentialsFile: %w", err)
+		}
+	}
+	return templates.ProxyFor(s.Cluster, login, to)
 }
 
 // readEgress reads the logins and CAs, and reports each file that it cannot use.

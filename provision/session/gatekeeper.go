@@ -36,6 +36,14 @@ func (s *Session) Admission() gatekeeper.Admission {
 	return s.admission.Admission
 }
 
+// Verb returns the verb under which the gatekeeper has admitted the running workflow. It is empty outside one.
+func (s *Session) Verb() string {
+	if s.admission == nil {
+		return ""
+	}
+	return s.admission.verb
+}
+
 // Readmit asks the gatekeeper again, for a repair that has changed what it would find.
 func (s *Session) Readmit(ctx context.Context) error {
 	a := s.admission

@@ -9,6 +9,7 @@ import (
 
 	"github.com/ha-install/ha-install/inventory"
 	"github.com/ha-install/ha-install/test/clusters"
+	"github.com/ha-install/ha-install/test/s3server"
 	"github.com/ha-install/ha-install/test/sshd"
 )
 
@@ -126,8 +127,8 @@ func CopiedEvery(t *testing.T, c *inventory.Cluster, every string) *inventory.Cl
 	}
 	with := BackedUpEvery(c, every)
 	with.Spec.Backup.Copies = []inventory.BackupCopy{
-		{To: fmt.Sprintf("sftp://backup@%s:%d/srv/backups", s.Host(), s.Port()), SSH: inventory.SSH{IdentityFiles: []string{s.KeyFile}, KnownHosts: []string{s.KnownHosts(t)}}},
-		{To: "s3://bucket/prefix", CredentialsFile: keys},
+		{To: fmt.Sprintf("sftp://backup@%s:%d%s", s.Host(), s.Port(), t.TempDir()), SSH: inventory.SSH{IdentityFiles: []string{s.KeyFile}, KnownHosts: []string{s.KnownHosts(t)}}},
+		{To: "s3://bucket/prefix", Endpoint: s3server.NewMock(t).Copy.Endpoint, CredentialsFile: keys},
 		{To: "masters:///var/backups/ha-install"},
 	}
 	return with

@@ -170,6 +170,9 @@ type Host struct {
 
 	work work // on a database with weight
 
+	// DestinationsSay is the error with which the destinations of backups refuse this host; "" if they work.
+	DestinationsSay string
+
 	damaged       bool                // by Damage
 	olderServer   string              // the endpoint that Revert has given its kubelet back
 	newerServer   string              // the endpoint that Revert has taken from another host

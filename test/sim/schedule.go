@@ -14,6 +14,10 @@ func (h *Host) checkTurn(argv []string) error {
 	if slices.Contains(argv, templates.RenewalConfigPath) {
 		check[1], check[5] = "certs", templates.RenewalConfigPath
 	}
+	proves := argv[len(argv)-1] != "--skip-destinations"
+	if !proves {
+		check = append(check, "--skip-destinations")
+	}
 	options, command := argv[:max(0, len(argv)-len(check))], argv[max(0, len(argv)-len(check)):]
 	says := ""
 	switch _, configured := h.Files[check[5]]; {
@@ -27,6 +31,8 @@ func (h *Host) checkTurn(argv []string) error {
 		says = "no such file or directory"
 	case !h.etcdProcess():
 		says = "etcd does not answer"
+	case proves && check[1] == "backup" && h.DestinationsSay != "":
+		says = h.DestinationsSay
 	default:
 		return nil
 	}
