@@ -15,6 +15,7 @@ require (
 	github.com/aymanbagabas/go-udiff v0.4.2
 	github.com/charmbracelet/x/ansi v0.12.4
 	github.com/coredns/corefile-migration v1.0.36
+	github.com/coreos/go-systemd/v22 v22.7.0
 	github.com/creack/pty v1.1.25
 	github.com/distribution/reference v0.7.0
 	github.com/golang-jwt/jwt/v5 v5.5.0
@@ -102,7 +103,6 @@ require (
 	github.com/cloudflare/circl v1.6.5 // indirect
 	github.com/coredns/caddy v1.1.1 // indirect
 	github.com/coreos/go-semver v0.3.1 // indirect
-	github.com/coreos/go-systemd/v22 v22.7.0 // indirect
 	github.com/cpuguy83/go-md2man/v2 v2.0.7 // indirect
 	github.com/cyphar/filepath-securejoin v0.7.0 // indirect
 	github.com/davecgh/go-spew v1.1.2-0.20180830191138-d8f796af33cc // indirect

@@ -40,7 +40,8 @@ func logUnit() File {
 }
 
 // With one thread for Go code, no other thread spins at each event. The disk's priority is not idle as for a
-// backup, because a busy etcd would then keep the segments from being saved.
+// backup, because a busy etcd would then keep the segments from being saved. The recorder feeds the
+// watchdog every few seconds, also without etcd or quorum, so systemd restarts only one that hangs.
 const logServiceText = `[Unit]
 Description=Log of etcd's changes, from this master's member
 Documentation=https://github.com/ha-install/ha-install
@@ -48,7 +49,8 @@ StartLimitIntervalSec=0
 
 [Service]
 ExecStart=%s backup record --config %s
-Environment=GOMAXPROCS=1
+Environment=GOMAXPROCS=1 GOMEMLIMIT=96MiB
+WatchdogSec=60
 Restart=always
 RestartSec=2
 UMask=0077

@@ -9,6 +9,7 @@ import (
 	"path/filepath"
 	"time"
 
+	"github.com/coreos/go-systemd/v22/daemon"
 	clientv3 "go.etcd.io/etcd/client/v3"
 	"go.uber.org/zap"
 	"google.golang.org/grpc"
@@ -29,6 +30,9 @@ func (t ScheduledRun) Record(ctx context.Context, interval time.Duration, tell f
 	r := &changelog.Recorder{
 		Cluster: t.Config.Cluster, Directory: changelog.Directory(t.Config.Directory), StateFile: t.logState(), Interval: interval,
 		Connect: t.connectToWatch, Master: t.logMaster, Shortage: t.logShortage, Seal: t.seal, Tell: tell,
+	}
+	if limit, _ := daemon.SdWatchdogEnabled(false); limit > 0 {
+		r.Alive = func() { _, _ = daemon.SdNotify(false, daemon.SdNotifyWatchdog) } // if systemd hears nothing, it restarts the unit
 	}
 	for _, to := range t.Config.LogDestinations() {
 		r.Destinations = append(r.Destinations, changelog.Destination{Name: to.To, Open: func(ctx context.Context) (changelog.Remote, error) {

@@ -138,18 +138,37 @@ func listDir(ctx context.Context, at Lister, dir string, h History, after int64)
 		if start, err := strconv.ParseInt(group, 10, 64); err != nil || start+groupSize <= after {
 			continue
 		}
-		names, err := at.ListSizes(ctx, path.Join(dir, group))
+		files, err := listGroup(ctx, at, path.Join(dir, group), h, after)
 		if err != nil {
 			return nil, err
 		}
-		for name, size := range names {
-			if f, ok := parseFile(h, path.Join(dir, group, name), size); ok && f.Last > after {
-				all = append(all, f)
-			}
-		}
+		all = append(all, files...)
 	}
 	slices.SortFunc(all, byRevision)
 	return all, nil
+}
+
+// listGroup returns the files in no order.
+func listGroup(ctx context.Context, at Lister, dir string, h History, after int64) (all []File, _ error) {
+	names, err := at.ListSizes(ctx, dir)
+	if err != nil {
+		return nil, err
+	}
+	for name, size := range names {
+		if f, ok := parseFile(h, path.Join(dir, name), size); ok && f.Last > after {
+			all = append(all, f)
+		}
+	}
+	return all, nil
+}
+
+func isCut(f File) bool { return f.Cut }
+
+func sizeOf(files []File) (total int64) {
+	for _, f := range files {
+		total += f.Size
+	}
+	return total
 }
 
 func byRevision(a, b File) int {
@@ -222,7 +241,8 @@ func (f File) obsolete(bases []backup.Manifest) bool {
 	if len(own) > 0 {
 		return slices.ContainsFunc(own, func(m backup.Manifest) bool { return m.Time.After(f.Time) })
 	}
-	return !slices.ContainsFunc(bases, func(m backup.Manifest) bool { return m.Time.Before(f.Time) })
+	scheduled := slices.ContainsFunc(bases, func(m backup.Manifest) bool { return m.Scheduled })
+	return !slices.ContainsFunc(bases, func(m backup.Manifest) bool { return m.Time.Before(f.Time) && (m.Scheduled || !scheduled) })
 }
 
 // Prune removes those of the files that follow none of the backups at their location.
@@ -242,16 +262,23 @@ func Prune(ctx context.Context, at Location, files []File, backups []backup.Entr
 	return nil
 }
 
-// basesOf fails for an unreadable manifest, whose backup may need any file.
+// basesOf returns the backups for which the log is kept. Where a history has a complete scheduled backup, its other
+// backups do not count, because they may stay for ever. It fails for an unreadable manifest, whose backup may need any file.
 func basesOf(backups []backup.Entry) ([]backup.Manifest, error) {
 	var bases []backup.Manifest
+	scheduled := map[History]bool{}
 	for _, e := range backups {
 		if e.Err != nil {
 			return nil, fmt.Errorf("the log is kept whole until %s is repaired or removed: %w", e.Path, e.Err)
 		}
-		if e.Manifest.Derived == nil {
-			bases = append(bases, e.Manifest)
+		if m := e.Manifest; isBase(e) {
+			bases = append(bases, m)
+			scheduled[HistoryOf(m)] = scheduled[HistoryOf(m)] || m.Scheduled
 		}
 	}
-	return bases, nil
+	return slices.DeleteFunc(bases, func(m backup.Manifest) bool { return !m.Scheduled && scheduled[HistoryOf(m)] }), nil
+}
+
+func isBase(e backup.Entry) bool {
+	return e.Err == nil && e.Incomplete == nil && e.Manifest.Derived == nil
 }

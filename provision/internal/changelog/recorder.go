@@ -39,6 +39,8 @@ type Recorder struct {
 	// Seal returns the recipients of what goes to the destinations.
 	Seal func(context.Context) (backup.Seal, error)
 	Tell func(string)
+	// Alive is called about once an interval, also while etcd is down or lacks quorum, unless the recorder hangs. It may be nil.
+	Alive func()
 	// Interval is the time between two segments. All other times are multiples of it. The default is five seconds.
 	Interval time.Duration
 
@@ -67,8 +69,10 @@ func (r *Recorder) Run(ctx context.Context) {
 	for i, to := range r.Destinations {
 		all.Go(func() { (&shipper{Recorder: r, to: to, index: i}).run(ctx) })
 	}
-	all.Go(func() { r.keepUp(ctx) })
+	all.Go(func() { r.every(ctx, joinIntervals, r.keepUp) })
+	all.Go(func() { r.every(ctx, cutIntervals, r.removeCut) })
 	for ctx.Err() == nil {
+		r.alive()
 		err := r.record(ctx)
 		if ctx.Err() == nil && !errors.Is(err, errWatchAgain) {
 			r.report(func(s *State) *string { return &s.Err }, err)
@@ -76,6 +80,18 @@ func (r *Recorder) Run(ctx context.Context) {
 		}
 	}
 	all.Wait()
+}
+
+func (r *Recorder) alive() {
+	if r.Alive != nil {
+		r.Alive()
+	}
+}
+
+func (r *Recorder) every(ctx context.Context, intervals time.Duration, do func(context.Context)) {
+	for pause(ctx, intervals*r.Interval); ctx.Err() == nil; pause(ctx, intervals*r.Interval) {
+		do(ctx)
+	}
 }
 
 func pause(ctx context.Context, d time.Duration) {
@@ -139,13 +155,27 @@ func (r *Recorder) read(ctx context.Context, f File) ([]byte, []segment, error) 
 	if damage == nil {
 		return data, segments, nil
 	}
-	r.Tell("warning: removed " + r.Directory.path(f.Path) + ": " + damage.Error())
-	r.update(func(s *State) { s.Missing = max(s.Missing, f.Last) })
-	return nil, nil, cmp.Or(r.Directory.RemoveFile(ctx, f.Path), damage)
+	return nil, nil, cmp.Or(r.discard(ctx, f, damage), damage)
 }
 
-// joinedBytes is the size at which a joined file ends.
-const joinedBytes = 32 << 20
+// discard removes an own file that is damaged.
+func (r *Recorder) discard(ctx context.Context, f File, damage error) error {
+	r.Tell("warning: removed " + r.Directory.path(f.Path) + ": " + damage.Error())
+	r.update(func(s *State) { s.lose(f) })
+	return r.Directory.RemoveFile(ctx, f.Path)
+}
+
+// newestBackup returns the newest complete backup on this master, which may be a copy of another master's.
+func (r *Recorder) newestBackup(ctx context.Context) (_ backup.Manifest, found bool) {
+	backups, _ := r.Directory.Backups(ctx, r.Cluster) // pruning reports the cause
+	if i := slices.IndexFunc(backups, isBase); i >= 0 {
+		return backups[i].Manifest, true
+	}
+	return backup.Manifest{}, false
+}
+
+// joinedBytes is the size that joining does not exceed. An upload holds a few times as much in memory.
+const joinedBytes = 4 << 20
 
 // join joins consecutive own files, and calls put for each result. It leaves out a file that another one contains.
 func (r *Recorder) join(ctx context.Context, files []File, put func(File, []byte) error) error {
@@ -162,7 +192,7 @@ func (r *Recorder) join(ctx context.Context, files []File, put func(File, []byte
 		if err != nil {
 			return err
 		}
-		if len(data) > 0 && (f.First != joined.Last+1 || len(data) >= joinedBytes) {
+		if len(data) > 0 && (f.First != joined.Last+1 || len(data)+len(part) > joinedBytes) {
 			if err := put(joined, data); err != nil {
 				return err
 			}

@@ -1,11 +1,11 @@
 package changelog
 
 import (
-	"bytes"
+	"cmp"
 	"context"
-	"errors"
-	"fmt"
+	"path"
 	"slices"
+	"sync"
 	"time"
 
 	"github.com/ha-install/ha-install/provision/backup"
@@ -14,6 +14,7 @@ import (
 // Destination is a location of copies, to which the masters send the log.
 type Destination struct {
 	Name string
+	// Open may be called concurrently. The connection ends with its context.
 	Open func(context.Context) (Remote, error)
 }
 
@@ -34,54 +35,134 @@ const (
 	passTimeout = 10 * time.Minute
 )
 
-// shipper sends a destination what it lacks of this master's log.
+// shipper keeps one destination's log whole. It sends, heals and prunes in three loops with a connection each, because
+// a listing or a day's deletions may take minutes, and new changes must not wait for them.
 type shipper struct {
 	*Recorder
 	to    Destination
 	index int // in State.Copies
 
-	remote Remote // nil while it is not open
-	of     recording
-	done   int64 // the destination needs no own file that ends at or before this revision
-	bases  []backup.Manifest
-	pruned time.Time
+	lock sync.Mutex
+	of   recording
+	// done divides the own files. The sender has dealt with those that end at or before it, and the healer looks after them.
+	done             int64
+	sendErr, healErr error
 }
 
 func (s *shipper) run(ctx context.Context) {
-	defer s.close()
+	pause(ctx, s.Interval) // by then the rank is known
+	var loops sync.WaitGroup
+	loops.Go(func() {
+		sending := &sender{courier: courier{shipper: s}}
+		defer sending.close()
+		s.repeat(ctx, sending.pass, func(err error) { s.failed(&s.sendErr, err) })
+	})
+	loops.Go(func() {
+		healing := &healer{courier{shipper: s}}
+		pause(ctx, s.healPeriod())
+		s.repeat(ctx, healing.pass, func(err error) { s.failed(&s.healErr, err) })
+	})
+	_, rank := s.current()
+	pause(ctx, time.Duration(rank)*s.Interval)
+	s.repeat(ctx, s.pruneRemote, func(err error) { s.report(func(st *State) *string { return &st.Copies[s.index].PruneErr }, err) })
+	loops.Wait()
+}
+
+// repeat runs passes, each of which returns the time until the next. After a failure that names no time, it waits
+// longer each time.
+func (s *shipper) repeat(ctx context.Context, pass func(context.Context, recording) (time.Duration, error), report func(error)) {
 	retry := s.Interval / 5
 	for ctx.Err() == nil {
-		wait, err := s.pass(ctx)
+		now, _ := s.current()
+		if now.trial || now.history == "" {
+			pause(ctx, s.Interval)
+			continue
+		}
+		wait, err := pass(ctx, now)
+		if ctx.Err() != nil {
+			return
+		}
+		report(err)
 		if err == nil {
 			retry = s.Interval / 5
-		} else if ctx.Err() == nil {
-			s.report(func(st *State) *string { return &st.Copies[s.index].Err }, err)
-			s.close()
+		} else if wait == 0 {
 			wait, retry = retry, min(2*retry, shipIntervals*s.Interval)
 		}
 		pause(ctx, wait)
 	}
 }
 
-func (s *shipper) close() {
+// failed sets or clears the error of one loop. The state shows it for as long as either loop has one.
+func (s *shipper) failed(of *error, err error) {
+	s.lock.Lock()
+	defer s.lock.Unlock()
+	*of = err
+	s.report(func(st *State) *string { return &st.Copies[s.index].Err }, cmp.Or(s.sendErr, s.healErr))
+}
+
+func (s *shipper) progress(now recording) int64 {
+	s.lock.Lock()
+	defer s.lock.Unlock()
+	if s.of != now {
+		return 0
+	}
+	return s.done
+}
+
+func (s *shipper) advance(now recording, done int64) {
+	s.lock.Lock()
+	defer s.lock.Unlock()
+	s.of, s.done = now, done
+}
+
+// whole returns the own files that end after a revision, without those that are cut.
+func (s *shipper) whole(ctx context.Context, h History, after int64) ([]File, error) {
+	own, err := listAfter(ctx, s.Directory, s.Cluster, h, after)
+	return slices.DeleteFunc(own, isCut), err
+}
+
+// pruneRemote prunes only this history. Another one may belong to a cluster that still runs.
+func (s *shipper) pruneRemote(ctx context.Context, now recording) (time.Duration, error) {
+	ctx, cancel := context.WithTimeout(ctx, pruneIntervals*defaultInterval)
+	defer cancel()
+	at, err := s.to.Open(ctx)
+	if err != nil {
+		return 0, err
+	}
+	defer at.Close()
+	files, err := listAfter(ctx, at, s.Cluster, now.history, 0)
+	if err != nil {
+		return 0, err
+	}
+	backups, err := at.Backups(ctx, s.Cluster)
+	if err != nil {
+		return 0, err
+	}
+	_, rank := s.current()
+	return time.Duration(pruneIntervals+rank*pruneIntervals/10) * s.Interval, Prune(ctx, at, files, backups)
+}
+
+// sender sends the new files.
+type sender struct {
+	courier
+	remote Remote // nil while it is not open
+}
+
+func (s *sender) close() {
 	if s.remote != nil {
 		s.remote.Close()
 		s.remote = nil
 	}
 }
 
-// pass sends what is due, and returns the time until more will be.
-func (s *shipper) pass(ctx context.Context) (time.Duration, error) {
-	now, rank := s.current()
-	if now.trial {
-		return s.Interval, nil
+// pass sends what is due, and returns the time until it should look again.
+func (s *sender) pass(ctx context.Context, now recording) (time.Duration, error) {
+	own, err := s.whole(ctx, now.history, s.progress(now))
+	if err != nil {
+		return 0, err
 	}
-	if now != s.of {
-		s.of, s.done, s.bases, s.pruned = now, 0, nil, time.Time{}
-	}
-	own, err := listAfter(ctx, s.Directory, s.Cluster, now.history, s.done)
-	if wait := s.untilDue(own, rank); err != nil || wait > 0 {
-		return wait, err
+	if wait := s.untilDue(own); wait > 0 {
+		return wait, nil
 	}
 	if s.remote == nil {
 		if s.remote, err = s.to.Open(ctx); err != nil {
@@ -90,135 +171,85 @@ func (s *shipper) pass(ctx context.Context) (time.Duration, error) {
 	}
 	ctx, cancel := context.WithTimeout(ctx, passTimeout) // not for Open, whose connection ends with its context
 	defer cancel()
-	if s.done == 0 { // an old own file must not return after it was pruned there
-		backups, err := s.remote.Backups(ctx, s.Cluster)
+	wait, err := s.sendDue(ctx, now, own)
+	if err != nil {
+		s.close()
+		return 0, err
+	}
+	return cmp.Or(wait, s.Interval), nil
+}
+
+func (s *sender) sendDue(ctx context.Context, now recording, own []File) (time.Duration, error) {
+	there, err := s.listAround(ctx, own)
+	if err != nil {
+		return 0, err
+	}
+	lacking := lacks(there, own, nil)
+	if len(lacking) > 0 && (s.progress(now) == 0 || time.Since(lacking[0].Time) > 2*shipIntervals*s.Interval) {
+		bases, err := s.bases(ctx, s.remote) // an old own file must not return after it was pruned there
 		if err != nil {
 			return 0, err
 		}
-		s.bases, _ = basesOf(backups) // without them, it sends all; pruning reports the cause
+		lacking = lacks(there, lacking, bases)
 	}
-	there, err := listAfter(ctx, s.remote, s.Cluster, now.history, s.done)
-	if err != nil {
-		return 0, err
-	}
-	lacking := s.compare(own, there)
-	if wait := s.untilDue(lacking, rank); wait > 0 {
+	s.passOver(now, own, lacking, there)
+	s.notice(s.progress(now))
+	if wait := s.untilDue(lacking); wait > 0 {
 		return wait, nil
 	}
-	if err := s.join(ctx, lacking, func(f File, data []byte) error { return s.send(ctx, f, data) }); err != nil {
-		return 0, err
-	}
-	s.done = lacking[len(lacking)-1].Last
-	s.pruneRemote(ctx)
-	return s.Interval, nil
-}
-
-// untilDue returns 0 or less if the oldest of the files must be sent now.
-func (s *shipper) untilDue(files []File, rank int) time.Duration {
-	if len(files) == 0 {
-		return s.Interval
-	}
-	age := time.Since(files[0].Time)
-	if age < -s.Interval { // the clock was set back
-		return 0
-	}
-	return shipIntervals*s.Interval + time.Duration(rank)*s.Interval*3/5 - age
-}
-
-// compare returns the own files that the destination lacks, and notes how far it has them.
-func (s *shipper) compare(own, there []File) (lacking []File) {
-	for _, f := range own {
-		switch has := contains(there, f); {
-		case !has && !f.obsolete(s.bases):
-			lacking = append(lacking, f)
-		case len(lacking) == 0:
-			s.done = max(s.done, f.Last)
-		}
-	}
-	for _, f := range slices.Backward(own) {
-		if f.Last <= s.done && contains(there, f) {
-			s.reached(f)
-			break
-		}
-	}
-	return lacking
-}
-
-// contains reports whether sorted files have all revisions of f. Those that were recorded much earlier are of a former
-// install, whose revisions this one repeats. If a wrong clock feigns that, f is only sent twice.
-func contains(files []File, f File) bool {
-	next := f.First
-	for _, other := range files {
-		if other.First > next {
-			break
-		}
-		if other.Cut {
-			continue
-		}
-		if other.Last < f.Last {
-			next = max(next, other.Last+1)
-		} else if other.Time.After(f.Time.Add(-time.Minute)) {
-			return true
-		}
-	}
-	return false
-}
-
-var errNoSeal = errors.New("this master has no age recipient, and never sends its log unsealed; run ha-install apply INVENTORY")
-
-// send seals a file, uploads it, and reads it back.
-func (s *shipper) send(ctx context.Context, f File, data []byte) error {
-	if s.Seal == nil {
-		return errNoSeal
-	}
-	seal, err := s.Seal(ctx)
-	if err != nil {
-		return err
-	}
-	if seal.None() {
-		return errNoSeal
-	}
-	if f, data, err = f.seal(seal, data); err != nil {
-		return err
-	}
-	if err := s.remote.WriteFile(ctx, f.Path, data); err != nil {
-		return err
-	}
-	back, err := s.remote.ReadFile(ctx, f.Path)
-	if err != nil {
-		return err
-	}
-	if !bytes.Equal(back, data) {
-		_ = s.remote.RemoveFile(ctx, f.Path) // if it stays, readers find the damage
-		return fmt.Errorf("%s: %s differs from the original when read back", s.to.Name, f.Path)
-	}
-	s.reached(f)
-	return nil
-}
-
-func (s *shipper) reached(f File) {
-	s.update(func(st *State) {
-		if c := &st.Copies[s.index]; st.History == f.History {
-			c.Err, c.Newest = "", Position{f.Last, f.Time}
-		}
+	return s.deliver(ctx, s.remote, there, [][]File{lacking}, func(f File) {
+		s.advance(now, f.Last)
+		s.front = f.Last
+		s.reached(f)
 	})
 }
 
-// pruneRemote prunes only this history. Another one may belong to a cluster that still runs.
-func (s *shipper) pruneRemote(ctx context.Context) {
-	if time.Since(s.pruned) < pruneIntervals*s.Interval {
+// listAround lists the destination where it would have the own files. That is usually one directory, and so one request.
+func (s *sender) listAround(ctx context.Context, own []File) ([]File, error) {
+	first, last := own[0], own[len(own)-1]
+	if groupOf(first.First) != groupOf(last.Last) {
+		return listAfter(ctx, s.remote, s.Cluster, first.History, first.First-1)
+	}
+	there, err := listGroup(ctx, s.remote, path.Dir(last.Path), first.History, first.First-1)
+	slices.SortFunc(there, byRevision)
+	return there, err
+}
+
+// passOver notes how far the destination needs none of the own files.
+func (s *sender) passOver(now recording, own, lacking, there []File) {
+	if len(lacking) > 0 {
+		own = own[:slices.Index(own, lacking[0])]
+	}
+	if len(own) == 0 {
 		return
 	}
-	s.pruned = time.Now()
-	backups, err := s.remote.Backups(ctx, s.Cluster)
-	var files []File
-	if err == nil {
-		files, err = listAfter(ctx, s.remote, s.Cluster, s.of.history, 0)
+	s.advance(now, own[len(own)-1].Last)
+	for _, f := range slices.Backward(own) {
+		if contains(there, f) {
+			s.reached(f)
+			return
+		}
 	}
-	if err == nil {
-		err = Prune(ctx, s.remote, files, backups)
+}
+
+// untilDue returns 0 or less if the files must be sent now, and else the time until it should look again.
+func (s *sender) untilDue(files []File) time.Duration {
+	if len(files) == 0 {
+		return s.Interval
 	}
-	if !errors.Is(ctx.Err(), context.Canceled) {
-		s.report(func(st *State) *string { return &st.Copies[s.index].PruneErr }, err)
+	_, rank := s.current()
+	age := time.Since(files[0].Time)
+	clockWentBack := age < -s.Interval
+	if clockWentBack || rank == 0 && sizeOf(files) >= burstBytes { // the others then find the burst under way
+		return 0
 	}
+	return min(shipIntervals*s.Interval+time.Duration(rank)*s.Interval*3/5-age, s.Interval)
+}
+
+func (s *sender) reached(f File) {
+	s.update(func(st *State) {
+		if st.History == f.History {
+			st.Copies[s.index].Newest = Position{f.Last, f.Time}
+		}
+	})
 }

@@ -33,9 +33,8 @@ func TestOnlyADamagedCopyIsRemoved(t *testing.T) {
 		"empty":         {func([]byte) []byte { return nil }, true},
 	} {
 		there := &altering{alter: row.alter}
-		s := &shipper{Recorder: recorderIn(t), remote: there}
-		s.state.Copies = make([]Copy, 1)
-		if err := s.send(t.Context(), f, data); (err != nil) != row.damaged || there.removed != row.damaged {
+		c := &courier{shipper: &shipper{Recorder: recorderIn(t)}}
+		if _, err := c.send(t.Context(), there, f, data); (err != nil) != row.damaged || there.removed != row.damaged {
 			t.Errorf("%s: %v; removed: %t", name, err, there.removed)
 		}
 	}

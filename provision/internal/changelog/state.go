@@ -52,6 +52,13 @@ func (s State) NeedsBase(revision int64, setup string) string {
 	return ""
 }
 
+// lose notes that a file is gone.
+func (s *State) lose(f File) {
+	if f.History == s.History {
+		s.Missing = max(s.Missing, f.Last)
+	}
+}
+
 // ReadState reads a recorder's state.
 func ReadState(file string) (s State, err error) {
 	data, err := os.ReadFile(file)

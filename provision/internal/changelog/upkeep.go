@@ -1,32 +1,44 @@
 package changelog
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"os"
 	"path/filepath"
 	"slices"
+	"strings"
 	"time"
-
-	"github.com/ha-install/ha-install/provision/backup"
 )
 
 const (
 	// joinIntervals is the number of segments that are joined into one file on a master.
 	joinIntervals = 120
+	// cutIntervals is the time between two looks for own files that are cut.
+	cutIntervals = 24
 	// minimumBytes of its newest log stay on a master whose disk is short, so that they can still be sent.
 	minimumBytes = 64 << 20
 )
 
 // keepUp joins and prunes the master's own files.
 func (r *Recorder) keepUp(ctx context.Context) {
-	for pause(ctx, joinIntervals*r.Interval); ctx.Err() == nil; pause(ctx, joinIntervals*r.Interval) {
-		r.report(func(s *State) *string { return &s.PruneErr }, errors.Join(r.joinOld(ctx), r.prune(ctx)))
+	r.report(func(s *State) *string { return &s.PruneErr }, errors.Join(r.joinOld(ctx), r.prune(ctx)))
+}
+
+func (r *Recorder) removeCut(ctx context.Context) {
+	files, _ := List(ctx, r.Directory, r.Cluster) // pruning reports the cause
+	for _, f := range files {
+		if !f.Cut {
+			continue
+		}
+		if err := r.discard(ctx, f, f.cutError()); err != nil {
+			r.Tell(err.Error())
+		}
 	}
 }
 
 func (r *Recorder) prune(ctx context.Context) error {
-	backups, err := backup.In(string(r.Directory), r.Cluster).List()
+	backups, err := r.Directory.Backups(ctx, r.Cluster)
 	if err != nil {
 		return err
 	}
@@ -53,7 +65,7 @@ func (r *Recorder) joinOld(ctx context.Context) error {
 		}
 	}
 	for _, parts := range periods {
-		if !r.worthJoining(parts) {
+		if !worthJoining(parts) {
 			continue
 		}
 		if err := r.join(ctx, parts, func(f File, data []byte) error { return r.replace(ctx, parts, f, data) }); err != nil {
@@ -64,9 +76,9 @@ func (r *Recorder) joinOld(ctx context.Context) error {
 }
 
 // worthJoining reports whether a small file is directly followed by another. Reading the joined ones again would cost too much.
-func (r *Recorder) worthJoining(parts []File) bool {
+func worthJoining(parts []File) bool {
 	for i, f := range parts[:len(parts)-1] {
-		if parts[i+1].Last <= f.Last || parts[i+1].First == f.Last+1 && r.size(f) < joinedBytes {
+		if parts[i+1].Last <= f.Last || parts[i+1].First == f.Last+1 && f.Size+parts[i+1].Size <= joinedBytes {
 			return true
 		}
 	}
@@ -89,16 +101,7 @@ func (r *Recorder) replace(ctx context.Context, parts []File, joined File, data 
 	return nil
 }
 
-// size is 0 for a file that is gone.
-func (r *Recorder) size(f File) int64 {
-	info, err := os.Stat(r.Directory.path(f.Path))
-	if err != nil {
-		return 0
-	}
-	return info.Size()
-}
-
-// makeSpace removes the oldest files while the disk is short, because etcd shares it.
+// makeSpace removes files while the disk is short, because etcd shares it.
 func (r *Recorder) makeSpace(ctx context.Context, needed int64) error {
 	short, err := r.Shortage()
 	if err != nil || short <= 0 {
@@ -108,23 +111,49 @@ func (r *Recorder) makeSpace(ctx context.Context, needed int64) error {
 	if err != nil {
 		return err
 	}
-	slices.SortFunc(files, func(a, b File) int { return a.Time.Compare(b.Time) })
-	total := needed
-	for _, f := range files {
-		total += r.size(f)
+	total := needed + sizeOf(files)
+	target := max(total-needed-short, minimumBytes)
+	if total <= target || len(files) <= 1 {
+		return nil
 	}
-	trimmed := false
-	for target := max(total-needed-short, minimumBytes); total > target && len(files) > 1; files = files[1:] {
-		total -= r.size(files[0])
+	r.sortByWorth(ctx, files)
+	var removed []File
+	defer func() {
+		r.update(func(s *State) {
+			for _, f := range removed {
+				s.Trimmed = time.Now().UTC()
+				s.lose(f)
+			}
+		})
+	}()
+	for ; total > target && len(files) > 1; files = files[1:] {
 		if err := r.Directory.RemoveFile(ctx, files[0].Path); err != nil {
 			return err
 		}
-		trimmed = true
-	}
-	if trimmed {
-		r.update(func(s *State) { s.Trimmed = time.Now().UTC() })
+		total, removed = total-files[0].Size, append(removed, files[0])
 	}
 	return nil
+}
+
+// sortByWorth puts former histories first, and last what continues the newest backup or waits for its first one.
+// Files of equal worth are sorted by age.
+func (r *Recorder) sortByWorth(ctx context.Context, files []File) {
+	now, _ := r.current()
+	newest, found := r.newestBackup(ctx)
+	running := historyDir(r.Cluster, now.history) + "/" // a log that was moved aside has the same History
+	waiting := !found || HistoryOf(newest) != now.history
+	worth := map[string]int{}
+	for _, f := range files {
+		switch own := strings.HasPrefix(f.Path, running); {
+		case own && (waiting || f.Follows(newest)), found && waiting && f.Follows(newest):
+			worth[f.Path] = 2
+		case own:
+			worth[f.Path] = 1
+		}
+	}
+	slices.SortFunc(files, func(a, b File) int {
+		return cmp.Or(cmp.Compare(worth[a.Path], worth[b.Path]), a.Time.Compare(b.Time), byRevision(a, b))
+	})
 }
 
 // removeDrafts removes the files that a killed recorder was writing.

@@ -8,6 +8,7 @@ import (
 	"os"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
@@ -24,7 +25,7 @@ import (
 const (
 	callTimeout = 3 * time.Second
 	// segmentBytes is the size of the changes at which a segment ends early.
-	segmentBytes = 8 << 20
+	segmentBytes = 4 << 20
 	// anyKey is what a request asks for that only needs the answer's header.
 	anyKey = "/ha-install/log"
 )
@@ -40,6 +41,7 @@ type watch struct {
 	history History
 	// present is the cluster's revision when the watch began. It is MaxInt64 without quorum, because the member may then lag.
 	present int64
+	probes  atomic.Pointer[[2]probe]
 
 	lock     sync.Mutex
 	master   Master
@@ -47,6 +49,7 @@ type watch struct {
 	previous string     // the digest of the revision before pending
 	pending  []Revision // not saved yet
 	bytes    int        // in pending
+	shown    int64      // the number of last at the latest tick
 }
 
 // record watches the member until that fails.
@@ -63,6 +66,7 @@ func (r *Recorder) record(ctx context.Context) error {
 	watching, stop := context.WithCancelCause(ctx)
 	var receiver sync.WaitGroup
 	receiver.Go(func() { stop(w.receive(watching)) })
+	receiver.Go(func() { w.keepProbing(watching) })
 	for watching.Err() == nil {
 		pause(watching, r.Interval)
 		if err := w.tick(ctx); err != nil {
@@ -91,8 +95,8 @@ func (w *watch) begin(ctx context.Context) error {
 	}
 	w.cluster = quorum.MemberID(list.Header.ClusterId)
 	w.history, w.present = NewHistory(w.cluster, w.master.CASHA256), math.MaxInt64
-	if got, err := w.client.Get(asking, anyKey); err == nil {
-		w.present = got.Header.Revision
+	if revision, err := w.probe(asking); err == nil {
+		w.present = revision
 	}
 	w.update(func(s *State) {
 		w.rank = len(slices.DeleteFunc(list.Members, func(m *pb.Member) bool { return m.ID >= list.Header.MemberId }))
@@ -107,7 +111,7 @@ func (w *watch) begin(ctx context.Context) error {
 	if w.last.Number > w.present {
 		return w.moveAside()
 	}
-	return nil
+	return w.skipBacklog(ctx, max(mark.Header.Revision, w.lastProbes()[0].revision))
 }
 
 // begin forgets all that was known of the former log.
@@ -170,7 +174,7 @@ func (w *watch) receive(ctx context.Context) error {
 		if err != nil {
 			return fmt.Errorf("watch this master's etcd: %w", err)
 		}
-		if err := w.skipTo(ctx, compacted); err != nil {
+		if err := w.skipCompacted(ctx, compacted); err != nil {
 			return err
 		}
 	}
@@ -193,7 +197,7 @@ func (w *watch) stream(ctx context.Context) (compacted int64, err error) {
 		return 0, err
 	}
 	var events []*mvccpb.Event
-	for {
+	for first := true; ; {
 		got, err := stream.Recv()
 		switch {
 		case err != nil:
@@ -205,25 +209,31 @@ func (w *watch) stream(ctx context.Context) (compacted int64, err error) {
 		case got.Canceled:
 			return 0, fmt.Errorf("etcd has ended it: %s", got.CancelReason)
 		}
-		if events = append(events, got.Events...); got.Fragment || len(events) == 0 {
+		events = append(events, got.Events...)
+		whole := len(events)
+		if got.Fragment { // an answer has up to a thousand revisions, which must not all wait in memory
+			whole = slices.IndexFunc(events, func(e *mvccpb.Event) bool { return e.Kv.ModRevision == events[len(events)-1].Kv.ModRevision })
+		}
+		if whole <= 0 {
 			continue
 		}
-		if err := w.accept(ctx, events, got.Header.Revision); err != nil {
+		if err := w.accept(ctx, events[:whole], got.Header.Revision, first); err != nil {
 			return 0, err
 		}
-		events = nil
+		events, first = slices.Clone(events[whole:]), !got.Fragment
 	}
 }
 
-// accept takes the events of whole revisions. now is the member's revision when it sent them.
-func (w *watch) accept(ctx context.Context, events []*mvccpb.Event, now int64) error {
+// accept takes the events of whole revisions. now is the member's revision when it sent them. They may begin an
+// answer of etcd, or continue one.
+func (w *watch) accept(ctx context.Context, events []*mvccpb.Event, now int64, begin bool) error {
 	revisions, err := revisionsOf(events, time.Now().UTC().Truncate(time.Millisecond))
 	if err != nil {
 		return err
 	}
 	// A watch that begins at the compacted revision gets only what is left of it.
 	first := revisions[0]
-	if first.Number < now || first.Number <= w.present {
+	if begin && (first.Number < now || first.Number <= w.present) {
 		asking, cancel := context.WithTimeout(ctx, callTimeout)
 		defer cancel()
 		switch _, err := w.client.Get(asking, anyKey, clientv3.WithRev(first.Number-1), clientv3.WithSerializable()); {
@@ -234,7 +244,7 @@ func (w *watch) accept(ctx context.Context, events []*mvccpb.Event, now int64) e
 		}
 	}
 	for _, r := range revisions {
-		r.Late = r.Number < now || r.Number <= w.present
+		r.Late = r.Number < now || r.Number <= w.present || !w.prompt(r)
 		if err := w.add(ctx, r); err != nil {
 			return err
 		}
@@ -271,7 +281,7 @@ func (w *watch) add(ctx context.Context, r Revision) error {
 		return nil
 	}
 	if r.Number > w.last.Number+1 {
-		if err := w.skipTo(ctx, r.Number-1); err != nil {
+		if err := w.skipCompacted(ctx, r.Number-1); err != nil {
 			return err
 		}
 	}
@@ -288,15 +298,19 @@ func (w *watch) add(ctx context.Context, r Revision) error {
 	return nil
 }
 
-// skipTo gives up the revisions up to one, and so asks for a new base.
-func (w *watch) skipTo(ctx context.Context, missing int64) error {
+func (w *watch) skipCompacted(ctx context.Context, missing int64) error {
+	return w.skipTo(ctx, missing, fmt.Sprintf("etcd compacted revisions %d to %d before they were recorded", w.last.Number+1, missing))
+}
+
+// skipTo gives up the revisions up to one.
+func (w *watch) skipTo(ctx context.Context, missing int64, why string) error {
 	if err := w.save(ctx); err != nil {
 		return err
 	}
 	w.lock.Lock()
 	defer w.lock.Unlock()
 	if w.last.Records != nil {
-		w.Tell(fmt.Sprintf("warning: this master's log has a gap: etcd compacted revisions %d to %d before they were recorded", w.last.Number+1, missing))
+		w.Tell("warning: this master's log has a gap: " + why)
 	}
 	w.last, w.previous = Revision{Number: missing}, ""
 	w.update(func(s *State) { s.Missing = max(s.Missing, missing) })
@@ -311,6 +325,7 @@ func (w *watch) tick(ctx context.Context) error {
 	master := w.Master(ctx)
 	w.lock.Lock()
 	defer w.lock.Unlock()
+	w.showLife()
 	if master.CASHA256 != w.master.CASHA256 {
 		return errWatchAgain
 	}
