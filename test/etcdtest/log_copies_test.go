@@ -3,12 +3,15 @@ package etcdtest
 import (
 	"errors"
 	"fmt"
+	"net"
 	"os"
 	"path/filepath"
+	"strconv"
 	"strings"
 	"testing"
 	"time"
 
+	"github.com/ha-install/ha-install/inventory"
 	"github.com/ha-install/ha-install/provision/backup"
 	"github.com/ha-install/ha-install/provision/failure"
 	"github.com/ha-install/ha-install/provision/layout"
@@ -22,6 +25,17 @@ func (r *recorders) awaitSent(name string, revision int64) {
 	r.await(name, fmt.Sprint("the copy of revision ", revision), func(s logState) bool { return s.Copies[0].Newest.Revision >= revision })
 }
 
+// openLog opens the log and the backups on the server alone.
+func (s *copied) openLog(told *[]string) *snapshot.Log {
+	s.t.Helper()
+	to := s.of["cp-1"].Config.Copies[0].Server
+	server := inventory.BackupCopy{
+		To:  fmt.Sprintf("sftp://%s@%s%s", to.User, net.JoinHostPort(to.Address, strconv.Itoa(to.Port)), s.at),
+		SSH: inventory.SSH{IdentityFiles: to.IdentityFiles, KnownHosts: []string{to.KnownHosts}, Agent: new(false)},
+	}
+	return openLog(s.t, s.t.TempDir(), "", told, server)
+}
+
 // The destination alone has all that a restore needs, through a dead master, a gap and a new key.
 func TestTheLogReachesItsDestination(t *testing.T) {
 	t.Parallel()
@@ -32,7 +46,7 @@ func TestTheLogReachesItsDestination(t *testing.T) {
 	at := func(m snapshot.Moment, want truth) {
 		t.Helper()
 		var told []string
-		e, err := openLog(t, s.at, "", &told).BackupAt(bg, m, t.TempDir())
+		e, err := s.openLog(&told).BackupAt(bg, m, t.TempDir())
 		if err != nil {
 			t.Fatal(err, told)
 		}
@@ -42,6 +56,7 @@ func TestTheLogReachesItsDestination(t *testing.T) {
 	}
 	backsUp := func(why string, want bool) {
 		t.Helper()
+		s.now = s.now.Add(3 * time.Minute) // a master pauses between two backups out of turn
 		if outcome, err := s.take("cp-1"); err != nil || strings.HasPrefix(outcome, "made ") != want {
 			t.Fatalf("%s: %q, %v", why, outcome, err)
 		}
@@ -71,7 +86,6 @@ func TestTheLogReachesItsDestination(t *testing.T) {
 	lost := time.Now()
 	w.compact(w.truth().hash.Revision)
 	r.start("cp-1")
-	r.await("cp-1", "the gap", func(s logState) bool { return s.Missing > reached.hash.Revision })
 	w.changes(30)
 	r.awaitSent("cp-1", w.truth().hash.Revision)
 	var told []string
@@ -81,12 +95,12 @@ func TestTheLogReachesItsDestination(t *testing.T) {
 		{Time: lost}:                        "the log has a gap",
 		{Time: time.Now()}:                  "the log ends at",
 	} {
-		_, err := openLog(t, s.at, "", &told).BackupAt(bg, m, t.TempDir())
+		_, err := s.openLog(&told).BackupAt(bg, m, t.TempDir())
 		if !errors.As(err, new(*failure.ConflictError)) || !strings.Contains(err.Error(), want) {
 			t.Errorf("%+v: %v; want %q", m, err, want)
 		}
 	}
-	e, err := openLog(t, s.at, "", &told).Salvage(bg, t.TempDir())
+	e, err := s.openLog(&told).Salvage(bg, t.TempDir())
 	if err != nil || reached.differs(e) != "" || !strings.Contains(strings.Join(told, "\n"), "warning: revision") {
 		t.Errorf("a recovery must stop at the gap, and say so: %v, %q", err, told)
 	}
@@ -100,7 +114,7 @@ func TestTheLogReachesItsDestination(t *testing.T) {
 	backsUp("a new key", true)
 	backsUp("the key has its base", false)
 
-	// Two backups are kept, so the first one is gone. A recorder prunes when it first sends.
+	// Two backups are kept, so the first one is gone. A recorder prunes when it starts.
 	oldest := logFiles(t, s.at)[0]
 	r.stopAll()
 	r.start("cp-1")

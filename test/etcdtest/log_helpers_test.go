@@ -79,10 +79,9 @@ func (r *recorders) stopAll() {
 
 // logState is what these tests read of a recorder's state.
 type logState struct {
-	Newest  struct{ Revision int64 }
-	Missing int64
-	Setup   string
-	Copies  []struct {
+	Newest struct{ Revision int64 }
+	Setup  string
+	Copies []struct {
 		Newest struct{ Revision int64 }
 		Error  string
 	}
@@ -147,12 +146,12 @@ func putFiles(t *testing.T, dir string, files map[string][]byte) {
 }
 
 // openLog opens the log and the backups in a directory, as the operator's machine does. told gets its messages.
-func openLog(t *testing.T, dir, from string, told *[]string) *snapshot.Log {
+func openLog(t *testing.T, dir, from string, told *[]string, also ...inventory.BackupCopy) *snapshot.Log {
 	t.Helper()
 	s := &session.Session{Cluster: &inventory.Cluster{}}
 	s.Cluster.Metadata.Name = "prod"
 	l, err := snapshot.OpenLog(bg, s, snapshot.LogOptions{
-		Directory: dir, From: from, Expected: backup.Expected{Openers: []age.Identity{logIdentity}},
+		Directory: dir, Also: also, From: from, Expected: backup.Expected{Openers: []age.Identity{logIdentity}},
 		Tell: func(text string) { *told = append(*told, text) },
 	})
 	if err != nil {

@@ -39,15 +39,14 @@ func TestALogIsPrunedOnlyWithItsBase(t *testing.T) {
 }
 
 func TestWhenTheLogNeedsABase(t *testing.T) {
-	s := State{Missing: 100, Setup: "new", SetupSince: 200}
+	s := State{Setup: "new", SetupSince: 200}
 	for _, row := range []struct {
 		name     string
 		revision int64
 		setup    string
 		needs    bool
 	}{
-		{"the backup is from before the gap", 99, "new", true},
-		{"the backup ends the gap, and another master had the new keys first", 100, "new", false},
+		{"another master had the new keys first", 100, "new", false},
 		{"the keys have changed since the backup", 200, "old", true},
 		{"a master with still newer keys took it", 201, "newer", false},
 	} {
@@ -105,8 +104,8 @@ func TestJoiningKeepsEveryRevisionAndEveryGap(t *testing.T) {
 		t.Fatal(err)
 	}
 	files, err := List(t.Context(), r.Directory, "prod")
-	if err != nil || len(files) != 2 || r.state.Missing != damaged.Last {
-		t.Fatalf("%+v, %v, missing %d", files, err, r.state.Missing)
+	if err != nil || len(files) != 2 || files[0].Last != damaged.First-1 || files[1].First != damaged.Last+1 {
+		t.Fatalf("%+v, %v", files, err)
 	}
 	var got []Revision
 	for _, f := range files {

@@ -55,7 +55,7 @@ const defaultInterval = 5 * time.Second
 // Run records until ctx ends. It outlives every failure, and reports it in the state file.
 func (r *Recorder) Run(ctx context.Context) {
 	r.Interval = cmp.Or(r.Interval, defaultInterval)
-	r.state, _ = ReadState(r.StateFile) // without it, the recorder asks for a new base
+	r.state, _ = ReadState(r.StateFile) // without it, the recorder finds all out again
 	before := r.state.Copies
 	r.state.Copies = make([]Copy, len(r.Destinations))
 	for i, to := range r.Destinations {
@@ -103,15 +103,14 @@ func pause(ctx context.Context, d time.Duration) {
 	}
 }
 
-// update changes the state and its file. Only the need for a base must survive a loss of power.
+// update changes the state and its file. The file need not survive a loss of power.
 func (r *Recorder) update(change func(*State)) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	before := r.state
 	change(&r.state)
 	data, err := json.Marshal(r.state)
 	if err == nil {
-		err = writeFile(r.StateFile, append(redact.Bytes(data), '\n'), r.state.Missing != before.Missing)
+		err = writeFile(r.StateFile, append(redact.Bytes(data), '\n'), false)
 	}
 	if err != nil {
 		r.Tell(err.Error())
@@ -161,7 +160,6 @@ func (r *Recorder) read(ctx context.Context, f File) ([]byte, []segment, error) 
 // discard removes an own file that is damaged.
 func (r *Recorder) discard(ctx context.Context, f File, damage error) error {
 	r.Tell("warning: removed " + r.Directory.path(f.Path) + ": " + damage.Error())
-	r.update(func(s *State) { s.lose(f) })
 	return r.Directory.RemoveFile(ctx, f.Path)
 }
 

@@ -35,8 +35,6 @@ type State struct {
 	// Trimmed is when files were last removed before their time, for lack of space.
 	Trimmed time.Time `json:"trimmed,omitzero"`
 
-	// Missing is the newest revision that this master's log lacks.
-	Missing int64 `json:"missing,omitempty"`
 	// Setup is that of Master, and SetupSince is the revision at which it changed.
 	Setup      string `json:"setup"`
 	SetupSince int64  `json:"setupSince"`
@@ -50,13 +48,6 @@ func (s State) NeedsBase(revision int64, setup string) string {
 		return "the newest backup may lack the current keys, CAs or version of Kubernetes"
 	}
 	return ""
-}
-
-// lose notes that a file is gone.
-func (s *State) lose(f File) {
-	if f.History == s.History {
-		s.Missing = max(s.Missing, f.Last)
-	}
 }
 
 // ReadState reads a recorder's state.

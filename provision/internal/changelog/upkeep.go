@@ -101,7 +101,8 @@ func (r *Recorder) replace(ctx context.Context, parts []File, joined File, data 
 	return nil
 }
 
-// makeSpace removes files while the disk is short, because etcd shares it.
+// makeSpace removes files while the disk is short, because etcd shares it. If that leaves a gap after the newest
+// backup, the listing shows it, and the timer takes another.
 func (r *Recorder) makeSpace(ctx context.Context, needed int64) error {
 	short, err := r.Shortage()
 	if err != nil || short <= 0 {
@@ -117,20 +118,12 @@ func (r *Recorder) makeSpace(ctx context.Context, needed int64) error {
 		return nil
 	}
 	r.sortByWorth(ctx, files)
-	var removed []File
-	defer func() {
-		r.update(func(s *State) {
-			for _, f := range removed {
-				s.Trimmed = time.Now().UTC()
-				s.lose(f)
-			}
-		})
-	}()
+	r.update(func(s *State) { s.Trimmed = time.Now().UTC() })
 	for ; total > target && len(files) > 1; files = files[1:] {
 		if err := r.Directory.RemoveFile(ctx, files[0].Path); err != nil {
 			return err
 		}
-		total, removed = total-files[0].Size, append(removed, files[0])
+		total -= files[0].Size
 	}
 	return nil
 }

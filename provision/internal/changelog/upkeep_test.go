@@ -48,8 +48,8 @@ func TestAShortDiskCostsWhatContinuesTheNewestBackupLast(t *testing.T) {
 			t.Errorf("%d files short: %+v", gone, left)
 		}
 		reached, _ := Reach(left, base, math.MaxInt64)
-		if continues := reached == 4; continues != (gone < 4) || continues != (r.state.NeedsBase(2, "") == "") {
-			t.Errorf("%d files short: the log leads to revision %d; %+v", gone, reached, r.state)
+		if continues := reached > 2; continues != (gone < 4) {
+			t.Errorf("%d files short: the log leads to revision %d", gone, reached)
 		}
 	}
 }

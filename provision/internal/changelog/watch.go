@@ -313,7 +313,6 @@ func (w *watch) skipTo(ctx context.Context, missing int64, why string) error {
 		w.Tell("warning: this master's log has a gap: " + why)
 	}
 	w.last, w.previous = Revision{Number: missing}, ""
-	w.update(func(s *State) { s.Missing = max(s.Missing, missing) })
 	return nil
 }
 
