@@ -85,8 +85,9 @@ func TestTheLogReachesItsDestination(t *testing.T) {
 	w.changes(30)
 	lost := time.Now()
 	w.compact(w.truth().hash.Revision)
-	r.start("cp-1")
+	r.start("cp-1", "cp-2") // two masters without a gap would need no backup
 	w.changes(30)
+	r.awaitSaved("cp-2", w.truth().hash.Revision)
 	r.awaitSent("cp-1", w.truth().hash.Revision)
 	var told []string
 	for m, want := range map[snapshot.Moment]string{
@@ -114,8 +115,13 @@ func TestTheLogReachesItsDestination(t *testing.T) {
 	backsUp("a new key", true)
 	backsUp("the key has its base", false)
 
-	// Two backups are kept, so the first one is gone. A recorder prunes when it starts.
+	// The backups of two periods are kept, so the first one goes. A recorder prunes when it starts.
 	oldest := logFiles(t, s.at)[0]
+	for range 2 {
+		if _, err := s.makes("cp-1"); err != nil {
+			t.Fatal(err)
+		}
+	}
 	r.stopAll()
 	r.start("cp-1")
 	for range 2 {
