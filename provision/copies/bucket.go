@@ -65,14 +65,18 @@ func (b *bucket) key(name string) string { return strings.TrimPrefix(path.Join(b
 
 // list returns the sizes of the objects whose keys begin with a prefix, by the rest of their keys.
 func (b *bucket) list(ctx context.Context, prefix string, recursive bool) (map[string]int64, error) {
+	return b.listWith(ctx, minio.ListObjectsOptions{Prefix: prefix, Recursive: recursive})
+}
+
+func (b *bucket) listWith(ctx context.Context, how minio.ListObjectsOptions) (map[string]int64, error) {
 	sizes := map[string]int64{}
 	return sizes, b.do(ctx, func(s3 minio.Core) error {
-		for o := range s3.ListObjectsIter(ctx, b.name, minio.ListObjectsOptions{Prefix: prefix, Recursive: recursive}) {
+		for o := range s3.ListObjectsIter(ctx, b.name, how) {
 			if o.Err != nil {
 				return o.Err
 			}
 			b.line.heard()
-			if name := strings.Trim(strings.TrimPrefix(o.Key, prefix), "/"); name != "" {
+			if name := strings.Trim(strings.TrimPrefix(o.Key, how.Prefix), "/"); name != "" {
 				sizes[name] = o.Size
 			}
 		}

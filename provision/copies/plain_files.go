@@ -13,6 +13,7 @@ import (
 // plainFiles is a backend's access to single files, in which the log of changes is kept.
 type plainFiles interface {
 	sizes(ctx context.Context, dir string) (map[string]int64, error)
+	below(ctx context.Context, dir string, subdirectories []string) (map[string]int64, error)
 	put(ctx context.Context, file string, data []byte) error
 	delete(ctx context.Context, file string) error
 }

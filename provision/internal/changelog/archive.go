@@ -52,7 +52,7 @@ func (a *Archive) Add(ctx context.Context, s Source) error { return a.list(ctx, 
 
 // list adds the files that are new at a source.
 func (a *Archive) list(ctx context.Context, s *Source) error {
-	files, err := List(ctx, s, a.cluster)
+	files, err := List(ctx, s.Location, a.cluster)
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	known := map[string]bool{}

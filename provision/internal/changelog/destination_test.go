@@ -71,6 +71,17 @@ func (b *bucket) ListSizes(ctx context.Context, dir string) (sizes map[string]in
 	return sizes, err
 }
 
+func (b *bucket) ListBelow(ctx context.Context, dir string, subdirectories []string) (map[string]int64, error) {
+	all := map[string]int64{}
+	return all, b.request(ctx, 0, func() {
+		for _, group := range subdirectories {
+			for name, size := range b.sizes(path.Join(dir, group)) {
+				all[path.Join(group, name)] = size
+			}
+		}
+	})
+}
+
 func (b *bucket) ReadFile(ctx context.Context, name string) (data []byte, err error) {
 	if err = b.request(ctx, 0, func() { data = b.files[name] }); err == nil && data == nil {
 		err = fs.ErrNotExist

@@ -133,33 +133,52 @@ func listDir(ctx context.Context, at Lister, dir string, h History, after int64)
 	if err != nil {
 		return nil, err
 	}
-	var all []File
-	for group := range groups {
-		if start, err := strconv.ParseInt(group, 10, 64); err != nil || start+groupSize <= after {
-			continue
-		}
+	wanted := slices.DeleteFunc(slices.Sorted(maps.Keys(groups)), func(group string) bool {
+		start, err := strconv.ParseInt(group, 10, 64)
+		return err != nil || start+groupSize <= after
+	})
+	all, err := listGroups(ctx, at, dir, wanted, h, after)
+	slices.SortFunc(all, byRevision)
+	return all, err
+}
+
+// bulkLister is a Lister at which a request costs time or money. A busy cluster fills a hundred groups a day.
+type bulkLister interface {
+	// ListBelow returns the sizes of the files in some subdirectories of dir, by SUBDIRECTORY/FILE.
+	ListBelow(ctx context.Context, dir string, subdirectories []string) (map[string]int64, error)
+}
+
+// listGroups returns the files in no order.
+func listGroups(ctx context.Context, at Lister, dir string, groups []string, h History, after int64) (all []File, _ error) {
+	if bulk, is := at.(bulkLister); is && len(groups) > 1 {
+		sizes, err := bulk.ListBelow(ctx, dir, groups)
+		return filesOf(dir, sizes, h, after), err
+	}
+	for _, group := range groups {
 		files, err := listGroup(ctx, at, path.Join(dir, group), h, after)
 		if err != nil {
 			return nil, err
 		}
 		all = append(all, files...)
 	}
-	slices.SortFunc(all, byRevision)
 	return all, nil
 }
 
-// listGroup returns the files in no order.
-func listGroup(ctx context.Context, at Lister, dir string, h History, after int64) (all []File, _ error) {
-	names, err := at.ListSizes(ctx, dir)
+func listGroup(ctx context.Context, at Lister, dir string, h History, after int64) ([]File, error) {
+	sizes, err := at.ListSizes(ctx, dir)
 	if err != nil {
 		return nil, err
 	}
-	for name, size := range names {
+	return filesOf(dir, sizes, h, after), nil
+}
+
+func filesOf(dir string, sizes map[string]int64, h History, after int64) (all []File) {
+	for name, size := range sizes {
 		if f, ok := parseFile(h, path.Join(dir, name), size); ok && f.Last > after {
 			all = append(all, f)
 		}
 	}
-	return all, nil
+	return all
 }
 
 func isCut(f File) bool { return f.Cut }

@@ -10,7 +10,7 @@ import (
 	"github.com/ha-install/ha-install/provision/backup"
 )
 
-// The time between two listings of a destination's whole log. Each costs a request for every group. The first master can
+// The time between two listings of a destination's whole log. Each costs a request for every thousand files. The first master can
 // replace almost every file, so the others look only for its gaps, or when it is down.
 const (
 	healIntervals       = 30

@@ -72,6 +72,17 @@ func TestWhatADestinationLosesIsSentAgain(t *testing.T) {
 	}
 }
 
+func TestAListingCostsNoRequestForEachGroup(t *testing.T) {
+	there := &bucket{files: map[string][]byte{}}
+	for i := range int64(50) {
+		there.files[newFile("prod", ours, i*groupSize+1, i*groupSize+9, t0, 1).Path] = []byte{0}
+	}
+	files, err := listAfter(t.Context(), there, "prod", ours, 10*groupSize+9)
+	if err != nil || !slices.Equal(files, there.listed()[11:]) || there.requests != 2 {
+		t.Errorf("%d files, %v, after %d requests", len(files), err, there.requests)
+	}
+}
+
 func TestACutFileStaysUntilItIsReplaced(t *testing.T) {
 	withMasters(t, "no master has it", func(t *testing.T, m *masters) {
 		m.record(2 * time.Minute)
