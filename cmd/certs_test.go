@@ -24,13 +24,13 @@ func TestCertsOfUnreachableHosts(t *testing.T) {
 }
 
 func TestDays(t *testing.T) {
-	for text, want := range map[string]time.Duration{"30d": 720 * time.Hour, "12h": 12 * time.Hour, "0d": 0, "90m": 90 * time.Minute} {
+	for text, want := range map[string]time.Duration{"30d": 720 * time.Hour, "12h": 12 * time.Hour, "0d": 0, "90m": 90 * time.Minute, "1.5d": 36 * time.Hour} {
 		var d dayDuration
 		if err := d.Set(text); err != nil || time.Duration(d) != want {
 			t.Errorf("%s: %v, %v", text, time.Duration(d), err)
 		}
 	}
-	for _, text := range []string{"", "30", "-1d", "-5h", "30dd", "d", "1.5d"} {
+	for _, text := range []string{"", "30", "-1d", "-5h", "30dd", "d", "999999d"} {
 		var d dayDuration
 		if err := d.Set(text); err == nil {
 			t.Errorf("%q was taken for %v", text, time.Duration(d))

@@ -12,7 +12,7 @@ import (
 
 	"github.com/ha-install/ha-install/cmd/cli"
 	"github.com/ha-install/ha-install/cmd/exitcode"
-	"github.com/ha-install/ha-install/cmd/format"
+	"github.com/ha-install/ha-install/inventory/duration"
 	"github.com/ha-install/ha-install/provision/kube"
 	"github.com/ha-install/ha-install/provision/kubeconfig"
 	"github.com/ha-install/ha-install/provision/session"
@@ -125,7 +125,7 @@ func checkUser(user string, groups []string, ttl time.Duration) error {
 		}
 	}
 	if ttl < kube.MinUserTTL || ttl > maxUserTTL {
-		return fmt.Errorf("--ttl %s: want %s to %s", format.Days(ttl), kube.MinUserTTL, format.Days(maxUserTTL))
+		return fmt.Errorf("--ttl %s: want %s to %s", duration.Format(ttl), kube.MinUserTTL, duration.Format(maxUserTTL))
 	}
 	return nil
 }

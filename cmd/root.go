@@ -149,6 +149,7 @@ before and after every change.`,
 	addTask(root, "Repair", newReplace(), newRecover(), newRestore())
 	root.AddCommand(newVersion())
 	cli.Group(root)
+	readNumbersAlike(root)
 	usage := root.UsageFunc()
 	root.SetUsageFunc(func(c *cobra.Command) error {
 		c.Flags().VisitAll(plainSwitch)

@@ -16,6 +16,7 @@ import (
 	"github.com/ha-install/ha-install/cmd/exitcode"
 	"github.com/ha-install/ha-install/cmd/format"
 	"github.com/ha-install/ha-install/inventory"
+	"github.com/ha-install/ha-install/inventory/duration"
 	"github.com/ha-install/ha-install/provision/backup"
 	"github.com/ha-install/ha-install/provision/quorum"
 	"github.com/ha-install/ha-install/provision/snapshot"
@@ -74,7 +75,7 @@ func newBackupPrune() *cobra.Command {
 	c.MarkFlagsOneRequired("keep", "keep-days")
 	copyTo.add(c)
 	c.RunE = func(c *cobra.Command, args []string) error {
-		if keep < 0 || days < 0 || keep+days == 0 {
+		if keep < 0 || days < 0 || max(keep, days) == 0 {
 			return &exitcode.UsageError{Err: errors.New("--keep and --keep-days: want a number above 0; nothing was deleted")}
 		}
 		cluster, base, err := cli.Load(c, args[0])
@@ -82,7 +83,7 @@ func newBackupPrune() *cobra.Command {
 			return err
 		}
 		store := backup.In(BackupDirectory(base, directory), cluster.Metadata.Name)
-		rule := backup.Rule{Keep: keep, Younger: time.Duration(days) * 24 * time.Hour}
+		rule := backup.Rule{Keep: keep, Younger: time.Duration(min(days, duration.MostDays)) * duration.Day}
 		owner := ownerOf(cluster)
 		owner.Also = histories
 		fates, err := store.PlanPruneOf(c.Context(), owner, cluster.Metadata.Name, rule, time.Now())

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/ha-install/ha-install/cmd/format"
+	"github.com/ha-install/ha-install/inventory/duration"
 	"github.com/ha-install/ha-install/provision/certs"
 	"github.com/ha-install/ha-install/provision/status"
 )
@@ -49,7 +50,7 @@ func RenderCerts(out io.Writer, all status.Certificates) error {
 	renderList(out, "not checked", silent)
 	renderList(out, "problems", problems)
 	renderList(out, "restart needed", restarts)
-	_, err := fmt.Fprintf(out, "\n%d certificates on %d of %d hosts: %d expired, %d expire within %s\n", total, len(all.Hosts)-len(silent), len(all.Hosts), expired, due, format.Days(all.Within.Duration()))
+	_, err := fmt.Fprintf(out, "\n%d certificates on %d of %d hosts: %d expired, %d expire within %s\n", total, len(all.Hosts)-len(silent), len(all.Hosts), expired, due, duration.Format(all.Within.Duration()))
 	return err
 }
 
