@@ -23,9 +23,10 @@ import (
 
 // MomentHelp explains --at.
 const MomentHelp = `--at takes a moment from the log of changes (spec.backup.log): "14:05",
-"yesterday 14:05:30", "2026-11-23 14:05 UTC", "10m ago", a revision, or latest. A time
-without a zone is in this machine's zone. The log is read from the masters and from the
-copies' destinations, and applied to the backup before that moment, or to --from.
+"yesterday 2:05pm", "2026-11-23 14:05 UTC", "1.5h ago", a revision, or latest. A time
+without a zone is in this machine's zone. Write r1405 for a revision that looks like a
+time of day. The log is read from the masters and from the copies' destinations, and
+applied to the backup before that moment, or to --from.
 A gap in the log is never passed.`
 
 // MomentFlag is --at.

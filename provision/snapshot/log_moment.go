@@ -25,6 +25,9 @@ type point struct {
 // BackupAt returns a backup that holds the state of a moment. Unless a full backup does, it derives one, in the
 // cluster's subdirectory of directory. It returns a *failure.ConflictError rather than pass a gap.
 func (l *Log) BackupAt(ctx context.Context, at Moment, directory string) (backup.Entry, error) {
+	if err := l.requireOneMeaning(at); err != nil {
+		return backup.Entry{}, err
+	}
 	var p point
 	var err error
 	switch {

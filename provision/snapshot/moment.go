@@ -1,12 +1,19 @@
 package snapshot
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
+	"os"
+	"path/filepath"
 	"regexp"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
+
+	"github.com/ha-install/ha-install/inventory/duration"
+	"github.com/ha-install/ha-install/provision/failure"
 )
 
 // Moment is a point in a cluster's past. Exactly one of Latest, Revision and Time is set.
@@ -15,10 +22,19 @@ type Moment struct {
 	Revision int64
 	Time     time.Time
 	Text     string // as the operator wrote it
+
+	clock time.Time // what the digits of Revision mean as a time of day, as 1405 does; zero if they are none
 }
 
 // MomentForms lists the ways to write a moment.
-const MomentForms = `"14:05", "yesterday 14:05:30", "2026-11-23 14:05 UTC", "2026-11-23T14:05:30+01:00", "10m ago", a revision, or latest`
+const MomentForms = `"14:05", "2:05pm", "yesterday 14:05:30", "2026-11-23 14:05 UTC", "2026-11-23T14:05:30+01:00", "10m ago", ` +
+	`a revision such as r4711, or latest`
+
+var (
+	revisionNumber = regexp.MustCompile(`^(R|REV|REVISION)? ?(\d+)$`)
+	// bareClock is a time of day without its colon.
+	bareClock = regexp.MustCompile(`^([01]?\d|2[0-3])([0-5]\d)?$`)
+)
 
 // ParseMoment reads one of MomentForms. A time without a zone is in the zone of now.
 func ParseMoment(text string, now time.Time) (Moment, error) {
@@ -27,14 +43,15 @@ func ParseMoment(text string, now time.Time) (Moment, error) {
 	if m.Latest = words == "LATEST"; m.Latest {
 		return m, nil
 	}
-	if n, err := strconv.ParseUint(words, 10, 62); err == nil && n > 0 {
-		m.Revision = int64(n)
-		return m, nil
-	}
 	var err error
-	if span, relative := strings.CutSuffix(words, " AGO"); relative {
+	span, relative := strings.CutSuffix(words, " AGO")
+	_, notASpan := duration.Parse(text) // not in capitals, in which "1M" would be a minute
+	switch part := revisionNumber.FindStringSubmatch(words); {
+	case part != nil:
+		err = m.setRevision(part[2], part[1] == "", now)
+	case relative, !errors.Is(notASpan, duration.ErrSyntax) && !strings.HasPrefix(words, "+"):
 		m.Time, err = parseAgo(span, now)
-	} else {
+	default:
 		m.Time, err = parseClock(words, now)
 	}
 	switch {
@@ -46,26 +63,81 @@ func ParseMoment(text string, now time.Time) (Moment, error) {
 	return m, nil
 }
 
-var errNoMoment = errors.New("want " + MomentForms)
+// setRevision reads the digits of a revision. If they stand alone, they may be a time too.
+func (m *Moment) setRevision(digits string, alone bool, now time.Time) error {
+	n, err := strconv.ParseUint(digits, 10, 62)
+	if err != nil || n == 0 {
+		return errNoMoment
+	}
+	m.Revision = int64(n)
+	part := bareClock.FindStringSubmatch(digits)
+	if !alone || part == nil {
+		return nil
+	}
+	hour, _ := strconv.Atoi(part[1]) // the pattern has checked both
+	minute, _ := strconv.Atoi(cmp.Or(part[2], "0"))
+	if m.clock = time.Date(now.Year(), now.Month(), now.Day(), hour, minute, 0, 0, now.Location()); m.clock.After(now) {
+		m.clock = m.clock.AddDate(0, 0, -1)
+	}
+	return nil
+}
 
-var (
-	spanPart = regexp.MustCompile(`^(\d{1,5}) ?(?:(S)(?:ECS?|ECONDS?)?|(M)(?:INS?|INUTES?)?|(H)(?:OURS?)?|(D)(?:AYS?)?)(?: ?(\d.*))?$`)
-	spanUnit = map[string]time.Duration{"S": time.Second, "M": time.Minute, "H": time.Hour, "D": 24 * time.Hour}
-)
+// requireOneMeaning refuses a revision such as 1405 if the cluster's past also has 14:05. A cluster that is younger than
+// that time can only be asked for the revision.
+func (l *Log) requireOneMeaning(m Moment) error {
+	if m.clock.IsZero() {
+		return nil
+	}
+	clock := m.clock.Format("15:04")
+	if !slices.ContainsFunc(l.eligible(), func(h logHistory) bool { return h.start.Before(m.clock) }) {
+		l.options.Tell(fmt.Sprintf("took %s as a revision, because the backups and the log begin after %s", m.Text, clock))
+		return nil
+	}
+	return &failure.ConflictError{
+		What: fmt.Sprintf("--at %s may be a time or a revision", m.Text), Why: "the cluster's past includes " + stamp(m.clock),
+		Run: fmt.Sprintf("the same command with --at %s for the time, or with --at r%d for the revision", clock, m.Revision),
+	}
+}
+
+var errNoMoment = errors.New("want " + MomentForms)
 
 // parseAgo reads "1H30M" or "2 DAYS 3 HOURS".
 func parseAgo(span string, now time.Time) (time.Time, error) {
-	for {
-		part := spanPart.FindStringSubmatch(span)
-		if part == nil {
-			return time.Time{}, errNoMoment
-		}
-		n, _ := strconv.Atoi(part[1]) // five digits fit
-		now = now.Add(-time.Duration(n) * spanUnit[strings.Join(part[2:6], "")])
-		if span = part[6]; span == "" {
-			return now, nil
-		}
+	d, err := duration.Parse(strings.ToLower(span))
+	if errors.Is(err, duration.ErrSyntax) {
+		err = errNoMoment
 	}
+	return now.Add(-d), err
+}
+
+// requireLocalZone fails if TZ names a zone that cannot be loaded. Go then uses UTC, and says nothing.
+func requireLocalZone() error {
+	name := strings.TrimPrefix(os.Getenv("TZ"), ":")
+	_, err := time.LoadLocation(name)
+	if filepath.IsAbs(name) {
+		data, _ := os.ReadFile(name) // without data, it cannot be loaded either
+		_, err = time.LoadLocationFromTZData(name, data)
+	}
+	if err != nil && name != "UTC0" {
+		return fmt.Errorf("this machine does not know the zone TZ=%s; set TZ to a name such as Europe/Berlin, or add the zone, such as +01:00 or UTC", name)
+	}
+	return nil
+}
+
+// halfDayTime is a time such as "2:05PM" or "2 PM", with what stands around it.
+var halfDayTime = regexp.MustCompile(`^(.*[ T])?(0?[1-9]|1[0-2])(:\d\d(?::\d\d)?)? ?([AP])M( .*)?$`)
+
+// in24Hours rewrites a time with AM or PM. It leaves all other words alone.
+func in24Hours(words string) string {
+	part := halfDayTime.FindStringSubmatch(words)
+	if part == nil {
+		return words
+	}
+	hour, _ := strconv.Atoi(part[2]) // the pattern has checked it
+	if hour %= 12; part[4] == "P" {
+		hour += 12
+	}
+	return part[1] + strconv.Itoa(hour) + cmp.Or(part[3], ":00") + part[5]
 }
 
 // clockTime has a day, an hour, a minute, seconds and a zone. It also matches the name of a backup.
@@ -73,6 +145,7 @@ var clockTime = regexp.MustCompile(`^(?:(TODAY|YESTERDAY|\d{4}-\d\d-\d\d)[ T])?(
 
 // parseClock takes a time without a day as the last one that has passed.
 func parseClock(words string, now time.Time) (time.Time, error) {
+	words = in24Hours(words)
 	part := clockTime.FindStringSubmatch(words)
 	if part == nil || strings.Contains(words, ":"+part[3]+"-"+part[4]) && part[4] != "" { // "14:05-05" could have seconds or a zone
 		return time.Time{}, errNoMoment
@@ -80,6 +153,9 @@ func parseClock(words string, now time.Time) (time.Time, error) {
 	day, zone := part[1], part[5]
 	switch zone {
 	case "":
+		if err := requireLocalZone(); err != nil && now.Location() == time.Local {
+			return time.Time{}, err
+		}
 	case "Z", "UTC":
 		now = now.UTC()
 	default:

@@ -40,7 +40,7 @@ func TestMomentsAsPeopleTypeThem(t *testing.T) {
 		"25:00":            "no such day",
 		"08:00-05":         "want ",
 		"2026-11-23":       "want ",
-		"10m":              "want ",
+		"10m 5":            "want ",
 		"3 months ago":     "want ",
 		"0":                "want ",
 		"":                 "want ",
