@@ -33,14 +33,16 @@ var assigned = map[string][]string{
 // Manifest returns a stored object without what the cluster has assigned to it.
 func Manifest(resource schema.GroupVersionResource, stored *unstructured.Unstructured) Object {
 	o := Object{Unstructured: stored.DeepCopy(), Resource: resource, Owners: stored.GetOwnerReferences()}
+	o.Created, o.Restored = stored.GetCreationTimestamp().Time, stored.GetAnnotations()[RestoredFrom] != ""
 	o.remove(slices.Concat(assigned[""], assigned[resource.GroupResource().String()])...)
 	manualSelector, _, _ := unstructured.NestedBool(o.Object, "spec", "manualSelector")
 	switch {
 	case o.Is(Claims):
 		o.Volume = o.Text("spec", "volumeName")
 	case o.Is(Services) && o.Text("spec", "clusterIP") != corev1.ClusterIPNone:
+		o.ClusterIPs, _, _ = unstructured.NestedStringSlice(o.Object, "spec", "clusterIPs")
 		o.remove("spec clusterIP", "spec clusterIPs")
-	case o.Is(Secrets) && o.Text("type") == string(corev1.SecretTypeServiceAccountToken): // its token names the old account's UID
+	case o.IsToken(): // its token names the old account's UID
 		o.remove("data", "metadata annotations "+corev1.ServiceAccountUIDKey)
 	case o.Is(jobs) && !manualSelector:
 		o.remove("spec selector")

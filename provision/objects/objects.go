@@ -8,7 +8,9 @@ import (
 	"path"
 	"slices"
 	"strings"
+	"time"
 
+	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
 	"k8s.io/apimachinery/pkg/runtime/schema"
@@ -23,6 +25,11 @@ type Object struct {
 	Owners []metav1.OwnerReference
 	// Volume is the volume that a claim was bound to, even if the manifest no longer names it.
 	Volume string
+	// ClusterIPs are the addresses that a Service had. The manifest has none, because they may be taken by now.
+	ClusterIPs []string
+	// Created is when the stored object was made, and Restored whether a restore made it.
+	Created  time.Time
+	Restored bool
 	// Needed means that it was not selected, but a selected object needs it.
 	Needed bool
 }
@@ -41,6 +48,14 @@ func (o Object) IsEphemeralClaim() bool {
 	pod := metav1.GetControllerOf(o)
 	return o.GetKind() == "PersistentVolumeClaim" && pod != nil && pod.Kind == "Pod" && strings.HasPrefix(o.GetName(), pod.Name+"-")
 }
+
+// IsToken reports whether it is the Secret of a ServiceAccount's token. Its manifest has no token, so the cluster issues a new one.
+func (o Object) IsToken() bool {
+	return o.Is(Secrets) && o.Text("type") == string(corev1.SecretTypeServiceAccountToken)
+}
+
+// NewToken completes a sentence about a Secret that IsToken.
+const NewToken = "gets a NEW TOKEN, because a token is tied to its account's UID; give it to every client that used the old one"
 
 // Text returns the string at a path of fields, or "".
 func (o Object) Text(fields ...string) string {

@@ -1,6 +1,7 @@
 package restore
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -23,6 +24,7 @@ import (
 	"github.com/ha-install/ha-install/provision/internal/dependents"
 	"github.com/ha-install/ha-install/provision/internal/hostio"
 	"github.com/ha-install/ha-install/provision/internal/parallel"
+	"github.com/ha-install/ha-install/provision/kube"
 	"github.com/ha-install/ha-install/provision/layout"
 	"github.com/ha-install/ha-install/provision/objects"
 	"github.com/ha-install/ha-install/provision/phase"
@@ -41,20 +43,28 @@ type ObjectOptions struct {
 	DeleteData bool
 	// Moment, if set, says in the plan when the objects were like this.
 	Moment string
+	// Again is the command that selects the same objects later, in words. It is "" if the same command does.
+	Again string
 }
+
+func (o ObjectOptions) again() string { return cmp.Or(o.Again, "the same command again") }
 
 // objectRestore is one run of Objects.
 type objectRestore struct {
 	ObjectOptions
+	api    *kube.Client
 	client dynamic.Interface
-	// writes are the objects to create or replace; kept says which differ, and stay.
+	// writes are the objects to create or replace; kept has a sentence on each that differs, and stays.
 	writes []objectWrite
 	kept   []string
 	// newClaims no longer have the backup's volume.
 	newClaims []newClaim
 	losses    []dependents.Loss // data that the writes delete
-	// emptyClaims says, for each claim that will be created without its data, why that is gone.
-	emptyClaims []phase.Change
+	// warnings name the objects that do not come back as they were, such as a claim without its data.
+	warnings []phase.Change
+	// ownWebhooks are dead, and come back with the objects. bypassLeft means that a killed run has left some bypassed.
+	ownWebhooks []string
+	bypassLeft  bool
 }
 
 type objectWrite struct {
@@ -88,12 +98,7 @@ func markedMasters(ctx context.Context, s *session.Session) (*session.Session, e
 }
 
 func (r *objectRestore) stages() []phase.Stage {
-	return []phase.Stage{
-		phase.One(r.tellWhatStays()),
-		phase.One(r.freeVolumes()),
-		phase.One(r.write()),
-		phase.One(r.linkOwners()),
-	}
+	return append([]phase.Stage{phase.One(r.tellWhatStays())}, r.despiteOwnWebhooks(r.freeVolumes(), r.write(), r.linkOwners())...)
 }
 
 func (r *objectRestore) begin(ctx context.Context, s *session.Session) error {
@@ -107,11 +112,10 @@ func (r *objectRestore) begin(ctx context.Context, s *session.Session) error {
 	if err != nil {
 		return err
 	}
-	api, err := s.AnyAPI(ctx)
-	if err != nil {
+	if r.api, err = s.AnyAPI(ctx); err != nil {
 		return err
 	}
-	if r.client, err = api.Dynamic(); err != nil {
+	if r.client, err = r.api.Dynamic(); err != nil {
 		return err
 	}
 	live, err := r.allLive(ctx, r.Set.Objects)
@@ -119,11 +123,12 @@ func (r *objectRestore) begin(ctx context.Context, s *session.Session) error {
 		return err
 	}
 	for i, o := range r.Set.Objects {
-		if err := r.decide(o, live[i]); err != nil {
-			return err
+		if live[i] != nil && live[i].GetDeletionTimestamp() != nil {
+			return r.refuseTerminating(ctx, objects.Object{Unstructured: live[i], Resource: o.Resource})
 		}
+		r.decide(o, live[i])
 	}
-	return phase.Join(r.refuseNewClaims(ctx, r.newClaims), r.refuseLosses(ctx, api), r.findEmptyClaims(ctx))
+	return phase.Join(r.refuseNewClaims(ctx, r.newClaims), r.refuseLosses(ctx), r.findEmptyClaims(ctx), r.findOwnWebhooks(ctx, live))
 }
 
 // objectsAtOnce bounds the requests in flight. It fills a slow line, and leaves the API server's seats to others.
@@ -193,27 +198,31 @@ func (r *objectRestore) live(ctx context.Context, o objects.Object) (*unstructur
 }
 
 // decide sorts an object into writes or kept, or neither if the cluster has it.
-func (r *objectRestore) decide(o objects.Object, live *unstructured.Unstructured) error {
+func (r *objectRestore) decide(o objects.Object, live *unstructured.Unstructured) {
 	if live == nil {
-		r.writes = append(r.writes, objectWrite{Object: o})
-		return nil
+		r.addWrite(objectWrite{Object: o})
+		return
 	}
-	switch now := objects.Manifest(o.Resource, live); {
-	case live.GetDeletionTimestamp() != nil:
-		return &failure.ConflictError{
-			What: o.String() + " is still being deleted",
-			Why:  "what is restored now would be deleted with it",
-			Run:  "wait until it is gone, then the same command again",
-		}
+	now := objects.Manifest(o.Resource, live)
+	if text := otherAddress(o, now); text != "" {
+		r.kept = append(r.kept, text)
+	}
+	switch {
 	case r.isNewClaim(o, live):
 		r.newClaims = append(r.newClaims, newClaim{o, live})
 	case o.Needed, o.Is(objects.Claims, objects.Volumes), reflect.DeepEqual(now.Object, o.Object): // storage that exists is never touched
 	case r.Overwrite, now.IsBareDefaultAccount():
-		r.writes = append(r.writes, objectWrite{o, live})
+		r.addWrite(objectWrite{o, live})
 	default:
-		r.kept = append(r.kept, o.String())
+		r.kept = append(r.kept, "kept "+o.String()+", which differs from the backup; --overwrite replaces it")
 	}
-	return nil
+}
+
+func (r *objectRestore) addWrite(w objectWrite) {
+	r.writes = append(r.writes, w)
+	if w.IsToken() {
+		r.warnings = append(r.warnings, phase.Change{Kind: phase.ChangeObject, Name: w.String(), Text: objects.NewToken})
+	}
 }
 
 func (r *objectRestore) tellWhatStays() phase.Phase {
@@ -221,14 +230,14 @@ func (r *objectRestore) tellWhatStays() phase.Phase {
 		for _, note := range r.Set.Notes {
 			phase.Tell(ctx, note)
 		}
-		for _, c := range r.emptyClaims {
+		for _, c := range r.warnings {
 			phase.Tell(ctx, "warning: "+c.Name+" "+c.Text)
 		}
 		for _, claim := range r.newClaims {
 			phase.Tell(ctx, "kept "+claim.String())
 		}
-		for _, name := range r.kept {
-			phase.Tell(ctx, "kept "+name+", which differs from the backup; --overwrite replaces it")
+		for _, text := range r.kept {
+			phase.Tell(ctx, text)
 		}
 		return nil
 	}}}}

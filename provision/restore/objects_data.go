@@ -11,7 +11,6 @@ import (
 
 	"github.com/ha-install/ha-install/provision/failure"
 	"github.com/ha-install/ha-install/provision/internal/dependents"
-	"github.com/ha-install/ha-install/provision/kube"
 	"github.com/ha-install/ha-install/provision/objects"
 	"github.com/ha-install/ha-install/provision/phase"
 )
@@ -61,12 +60,12 @@ func (r *objectRestore) refuseNewClaims(ctx context.Context, claims []newClaim) 
 	run := "the same command with --keep-new-claims, to go on without the old data"
 	if len(commands) > 0 {
 		run = "to get the old data back, stop what uses or makes the new claims, and save what they hold; then\n       " +
-			strings.Join(commands, "\n       ") + "\n     and the same command again; or " + run
+			strings.Join(commands, "\n       ") + "\n     and " + r.again() + "; or " + run
 	}
 	return &failure.ConflictError{What: "workloads would run without the backup's data", Why: strings.Join(reasons, "\n     "), Run: run}
 }
 
-// findEmptyClaims fills emptyClaims, so that the operator knows of them before a workload starts.
+// findEmptyClaims adds to warnings, so that the operator knows of them before a workload starts.
 func (r *objectRestore) findEmptyClaims(ctx context.Context) error {
 	var claims []objects.Object
 	restored := map[string]bool{} // volumes
@@ -87,7 +86,7 @@ func (r *objectRestore) findEmptyClaims(ctx context.Context) error {
 	for i, claim := range claims {
 		if why := whyDataIsGone(claim, volumes[i], restored[claim.Volume]); why != "" {
 			text := fmt.Sprintf("comes back WITHOUT ITS DATA: its volume %s %s", claim.Volume, why)
-			r.emptyClaims = append(r.emptyClaims, phase.Change{Kind: phase.ChangeObject, Name: claim.String(), Text: text})
+			r.warnings = append(r.warnings, phase.Change{Kind: phase.ChangeObject, Name: claim.String(), Text: text})
 		}
 	}
 	return nil
@@ -118,7 +117,7 @@ func isRetained(volume objects.Object) bool {
 }
 
 // refuseLosses keeps an overwritten object from scaling down so that its claims are deleted.
-func (r *objectRestore) refuseLosses(ctx context.Context, api *kube.Client) error {
+func (r *objectRestore) refuseLosses(ctx context.Context) error {
 	changes, err := r.riskyChanges(ctx)
 	if err != nil || len(changes) == 0 {
 		return err
@@ -127,7 +126,7 @@ func (r *objectRestore) refuseLosses(ctx context.Context, api *kube.Client) erro
 	for _, change := range changes {
 		owners = append(owners, change.Live)
 	}
-	graph, err := dependents.Read(ctx, api.Discovery(), owners)
+	graph, err := dependents.Read(ctx, r.api.Discovery(), owners)
 	if err != nil {
 		return err
 	}

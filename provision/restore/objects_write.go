@@ -44,7 +44,7 @@ func (r *objectRestore) edits(name, text string, candidates func(context.Context
 	}})
 	p.Do = steps.Doing(candidates, func(ctx context.Context, all []objects.Object) error {
 		_, err := atOnce(ctx, all, func(ctx context.Context, o objects.Object) (struct{}, error) {
-			return struct{}{}, whileSettling(ctx, o.String(), func(ctx context.Context) error { return r.update(ctx, o, edit) })
+			return struct{}{}, r.whileSettling(ctx, o.String(), func(ctx context.Context) error { return r.update(ctx, o, edit) })
 		})
 		return err
 	})
@@ -65,13 +65,13 @@ func (r *objectRestore) update(ctx context.Context, o objects.Object, edit objec
 }
 
 // whileSettling retries a write that a controller has overtaken, or that comes before its
-// definition is served or its namespace has a ServiceAccount.
-func whileSettling(ctx context.Context, what string, write func(context.Context) error) error {
+// definition is served, its namespace has a ServiceAccount, or a webhook's bypass holds.
+func (r *objectRestore) whileSettling(ctx context.Context, what string, write func(context.Context) error) error {
 	ctx, cancel := timing.WithTimeout(ctx, phase.DefaultGateTimeout, timing.SurveyTrips)
 	defer cancel()
 	return phase.Wait(ctx, phase.Check{Name: what, Run: func(ctx context.Context) error {
 		err := write(ctx)
-		if apierrors.IsConflict(err) || apierrors.IsAlreadyExists(err) || apierrors.IsNotFound(err) ||
+		if apierrors.IsConflict(err) || apierrors.IsAlreadyExists(err) || apierrors.IsNotFound(err) || r.bypassIsUnderWay(err) ||
 			apierrors.IsForbidden(err) && strings.Contains(err.Error(), "error looking up service account") {
 			return err
 		}
@@ -153,7 +153,7 @@ func (r *objectRestore) write() phase.Phase {
 			if r.Moment != "" {
 				changes = append(changes, phase.Change{Kind: phase.ChangeObject, Name: "all objects", Text: r.Moment})
 			}
-			changes = append(changes, r.emptyClaims...)
+			changes = append(changes, r.warnings...)
 			for _, w := range r.writes {
 				changes = append(changes, w.explain())
 			}
@@ -172,7 +172,7 @@ func (r *objectRestore) writeKind(ctx context.Context, writes []objectWrite) (re
 		if stopped.Load() {
 			return nil, nil
 		}
-		err := whileSettling(ctx, w.String(), func(ctx context.Context) error { return r.put(ctx, w) })
+		err := r.whileSettling(ctx, w.String(), func(ctx context.Context) error { return r.put(ctx, w) })
 		if err == nil {
 			phase.Say(ctx, w.String())
 			return nil, nil
@@ -221,28 +221,6 @@ func (r *objectRestore) put(ctx context.Context, w objectWrite) error {
 	wanted.SetFinalizers(live.GetFinalizers())
 	_, err = r.resource(w.Object).Update(ctx, wanted, metav1.UpdateOptions{})
 	return err
-}
-
-func (r *objectRestore) create(ctx context.Context, w objectWrite, wanted *unstructured.Unstructured) error {
-	_, err := r.resource(w.Object).Create(ctx, wanted, metav1.CreateOptions{})
-	if !apierrors.IsInvalid(err) || !strings.Contains(err.Error(), "port is already allocated") {
-		return err
-	}
-	if _, err := r.resource(w.Object).Create(ctx, withoutNodePorts(wanted.DeepCopy()), metav1.CreateOptions{}); err != nil {
-		return err
-	}
-	phase.Tell(ctx, w.String()+" gets new node ports: another Service has one of its own")
-	return nil
-}
-
-func withoutNodePorts(service *unstructured.Unstructured) *unstructured.Unstructured {
-	ports, _, _ := unstructured.NestedSlice(service.Object, "spec", "ports")
-	for _, port := range ports {
-		delete(port.(map[string]any), "nodePort")
-	}
-	_ = unstructured.SetNestedSlice(service.Object, ports, "spec", "ports") // spec is a map
-	unstructured.RemoveNestedField(service.Object, "spec", "healthCheckNodePort")
-	return service
 }
 
 // linkOwners gives restored objects their owners back. They were created first, so that an operator

@@ -385,7 +385,7 @@ func (s *Server) create(w http.ResponseWriter, r *http.Request, at key, body Obj
 		status(w, http.StatusConflict, "AlreadyExists", fmt.Sprintf("%s %q already exists", at.resource, at.name))
 		return false
 	}
-	return s.write(w, r, at, body)
+	return !s.refusesAllocation(w, at, body) && s.write(w, r, at, body)
 }
 
 // delete removes an object, or a namespace with its contents.
