@@ -19,6 +19,10 @@ plan shows the difference. Existing volumes and claims are never replaced. A ret
 volume is bound to its restored claim. Restored objects get their owners back, and the
 annotation ha-install.io/restored-from. Run the same command again to resume.
 
+A Service gets its cluster IP and node ports back if they are free. The Secret of a
+ServiceAccount's token gets a new token, and the plan names it. A webhook whose own
+Service is among the objects is bypassed until its pods run.
+
 objects refuses if a claim was made again since the backup and has another volume,
 because workloads would start without their data. An object whose task had finished
 would run again, so it comes back only if you name it. That applies to a Job, a pod,
@@ -58,7 +62,7 @@ func newRestoreObjects() *cobra.Command {
 		if err != nil {
 			return err
 		}
-		o.Set, o.Backup, o.Moment = selected.Set, selected.Origin, selected.Moment
+		o.Set, o.Backup, o.Moment, o.Again = selected.Set, selected.Origin, selected.Moment, selected.Again
 		return task.Run(c, args, approval.Task{Workflow: restore.Objects(o), Cluster: cluster, Base: base, Unchanged: "nothing to restore: the cluster has all selected objects"})
 	}
 	return c

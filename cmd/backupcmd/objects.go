@@ -8,6 +8,7 @@ import (
 	"io"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"text/tabwriter"
 
@@ -47,6 +48,7 @@ owner references, finalizers, status or cluster IPs. Backups hold no volume cont
 type ObjectFlags struct {
 	from, directory, identity, phrase, bundle string
 	namespaces                                []string
+	deletions                                 []int64
 	copies                                    CopyFlags
 	at                                        MomentFlag
 	beforeDeletion, listsDeleted              bool
@@ -57,6 +59,8 @@ func (f *ObjectFlags) Add(c *cobra.Command, directory string) {
 	flags := c.Flags()
 	flags.StringVar(&f.from, "from", "", "the backup's directory or name, or the URL of a copy")
 	flags.BoolVar(&f.beforeDeletion, "before-deletion", false, "take the selection as it was just before it was deleted; this needs no backup")
+	flags.Int64SliceVar(&f.deletions, "deletion", nil, "with --before-deletion: choose the deletion of this `revision`, not the last one; repeatable")
+	flags.Lookup("deletion").DefValue = "" // the help would show "[]"
 	flags.StringVar(&f.directory, directory, "", `directory of the backups (default "backups" beside the inventory)`)
 	flags.StringSliceVarP(&f.namespaces, "namespace", "n", nil, "select in this namespace; repeatable")
 	flags.StringVar(&f.identity, "identity", "", "age identity file that decrypts the backup's keys")
@@ -72,6 +76,8 @@ func (f *ObjectFlags) Check(names []string, selects bool) error {
 	switch {
 	case f.listsDeleted && len(names) > 0:
 		return &exitcode.UsageError{Err: errors.New("--deleted takes no KIND or NAME; --namespace narrows its list")}
+	case len(f.deletions) > 0 && (!f.beforeDeletion || slices.Min(f.deletions) < 1):
+		return &exitcode.UsageError{Err: errors.New("--deletion needs --before-deletion, and the revision at which a deletion began")}
 	case f.at.Given() && (f.beforeDeletion || f.listsDeleted):
 		return &exitcode.UsageError{Err: errors.New("--at names a moment, and --before-deletion and --deleted look for one; give only one of them")}
 	case f.from == "" && !f.beforeDeletion && !f.listsDeleted && !f.at.Given():
@@ -82,22 +88,26 @@ func (f *ObjectFlags) Check(names []string, selects bool) error {
 	return nil
 }
 
-// Read boots the backup and selects from it. It also returns the backup's name. cluster may be nil.
-func (f *ObjectFlags) Read(c *cobra.Command, cluster *inventory.Cluster, base string, names []string) (set objects.Set, name string, err error) {
+// inBackup boots the backup and selects from it. cluster may be nil.
+func (f *ObjectFlags) inBackup(c *cobra.Command, cluster *inventory.Cluster, base string, names []string) (s Selected, err error) {
 	openers, err := Openers(c, cluster, base, f.identity, f.phrase)
 	if err != nil {
-		return set, "", err
+		return s, err
 	}
 	defer f.at.Close()
 	e, err := f.verified(c, cluster, base, backup.Expected{Openers: openers})
 	if err != nil {
-		return set, "", err
+		return s, err
 	}
-	set, err = f.read(c, cluster, base, e, openers, objects.Selection{Namespaces: f.namespaces, Names: names})
+	s.Origin = e.Name()
+	s.Set, err = f.read(c, cluster, base, e, openers, objects.Selection{Namespaces: f.namespaces, Names: names})
 	if origin := e.Manifest.Origin(); origin != "" {
-		set.Notes = append(set.Notes, "the objects are those of "+origin)
+		s.Set.Notes = append(s.Set.Notes, "the objects are those of "+origin)
 	}
-	return set, e.Name(), err
+	if f.at.Given() { // later, "latest" and "10m ago" are other moments
+		s.Again = fmt.Sprintf("the same command with --at r%d", e.Manifest.Snapshot.Revision)
+	}
+	return s, err
 }
 
 // read selects from a verified backup.
@@ -217,6 +227,7 @@ func (f *ObjectFlags) export(c *cobra.Command, args []string, output, file strin
 		if err != nil {
 			return err
 		}
+		defer search.close()
 		return search.listDeleted(c.Context(), c.OutOrStdout(), output)
 	}
 	selected, err := f.Select(c, cluster, base, args)
@@ -228,6 +239,11 @@ func (f *ObjectFlags) export(c *cobra.Command, args []string, output, file strin
 	}
 	for _, note := range selected.Set.Notes {
 		fmt.Fprintln(c.ErrOrStderr(), note)
+	}
+	for _, o := range selected.Set.Objects {
+		if o.IsToken() {
+			fmt.Fprintln(c.ErrOrStderr(), o, objects.NewToken)
+		}
 	}
 	return writeObjects(redact.Unwrap(c.OutOrStdout()), selected.Set, output, file)
 }

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"iter"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -17,6 +18,7 @@ import (
 	"github.com/ha-install/ha-install/cmd/exitcode"
 	"github.com/ha-install/ha-install/inventory"
 	"github.com/ha-install/ha-install/provision/backup"
+	"github.com/ha-install/ha-install/provision/boot"
 	"github.com/ha-install/ha-install/provision/failure"
 	"github.com/ha-install/ha-install/provision/objects"
 	"github.com/ha-install/ha-install/provision/objects/stored"
@@ -31,9 +33,14 @@ selects those of its objects that were deleted. The moment is looked for in this
 
   1. the cluster's own history, which reaches back five to ten minutes. It is saved
      as a backup on this machine first, so that it cannot expire meanwhile.
-  2. the log of changes, if spec.backup.log is on.
+  2. the log of changes, unless spec.backup turns it off.
   3. the backup in --from. Without --from, the histories in this machine's backups
-     of the last day.`
+     of the last day.
+
+If an object was deleted more than once, the plan names each deletion, and takes the
+last. If that may lack the data of an earlier one, as a claim that its controller made
+again does, the command refuses until --deletion chooses. The search passes over gaps in
+the log, and names them.`
 
 // Selected is what ObjectFlags select.
 type Selected struct {
@@ -42,28 +49,41 @@ type Selected struct {
 	Origin string
 	// Moment says when the objects were like this. It is "" for a backup as it is.
 	Moment string
+	// Again is the command that selects the same objects later, in words. It is "" if the same command does.
+	Again string
+
+	undo *stored.Undo // nil unless it is from just before a deletion
 }
 
 // Select reads the objects from a backup, or from before their deletion. cluster may be nil.
-func (f *ObjectFlags) Select(c *cobra.Command, cluster *inventory.Cluster, base string, names []string) (s Selected, err error) {
+func (f *ObjectFlags) Select(c *cobra.Command, cluster *inventory.Cluster, base string, names []string) (Selected, error) {
 	if !f.beforeDeletion {
-		s.Set, s.Origin, err = f.Read(c, cluster, base, names)
-		return s, err
+		return f.inBackup(c, cluster, base, names)
 	}
 	u, err := f.newSearch(c, cluster, base, names)
 	if err != nil {
-		return s, err
+		return Selected{}, err
 	}
+	defer u.close()
+	return u.find(c.Context())
+}
+
+// find asks one source after another.
+func (u *deletionSearch) find(ctx context.Context) (Selected, error) {
 	for _, try := range []func(context.Context) (*Selected, error){u.inCluster, u.inLog, u.inFrom, u.inRecentBackups} {
-		found, err := try(c.Context())
+		found, err := try(ctx)
+		if err == nil && found != nil && found.undo != nil {
+			err = u.weigh(ctx, found)
+		}
 		if err != nil {
-			return s, err
+			return Selected{}, err
 		}
 		if found != nil {
+			found.Set.Notes = append(found.Set.Notes, u.unseen()...)
 			return *found, nil
 		}
 	}
-	return s, u.notFound()
+	return Selected{}, u.notFound()
 }
 
 // deletionSearch goes through the sources of a cluster's past. Each returns nil if it lacks the moment.
@@ -75,9 +95,21 @@ type deletionSearch struct {
 	selection objects.Selection
 	openers   []age.Identity
 
-	misses []string     // why each source did not do
-	newest *stored.Past // of the first source that could be read
-	live   backup.Entry // the snapshot of the cluster, if one was taken
+	// serve selects through an API server.
+	serve func(boot.Options, objects.Selection) (objects.Set, error)
+
+	// These are opened when they are first needed, so that a host that is off costs one wait.
+	session *session.Session
+	log     *snapshot.Log
+	named   *backup.Entry // the backup in --from, verified
+
+	misses   []string            // why each source did not do
+	gaps     []stored.Gap        // in what was read of the log
+	seen     [][]stored.Deletion // of each source that was read
+	scanned  []string            // the paths of the backups among them
+	newest   *stored.Past        // of the first source that could be read
+	live     backup.Entry        // the snapshot of the cluster, if one was taken
+	livePast []stored.Past       // its history, or none
 }
 
 func (f *ObjectFlags) newSearch(c *cobra.Command, cluster *inventory.Cluster, base string, names []string) (*deletionSearch, error) {
@@ -89,7 +121,37 @@ func (f *ObjectFlags) newSearch(c *cobra.Command, cluster *inventory.Cluster, ba
 		return nil, err
 	}
 	selection := objects.Selection{Namespaces: f.namespaces, Names: names}
-	return &deletionSearch{ObjectFlags: f, c: c, cluster: cluster, base: base, selection: selection, openers: openers}, nil
+	serve := func(o boot.Options, s objects.Selection) (objects.Set, error) { return f.boot(c, cluster, base, o, s) }
+	return &deletionSearch{ObjectFlags: f, c: c, cluster: cluster, base: base, selection: selection, openers: openers, serve: serve}, nil
+}
+
+func (u *deletionSearch) connect(ctx context.Context) *session.Session {
+	if u.session == nil {
+		u.session = session.ConnectAsync(ctx, u.cluster, u.base, cli.Dial(ctx))
+		u.session.Operation = cli.Operation(u.c, u.cluster, nil)
+	}
+	return u.session
+}
+
+func (u *deletionSearch) close() {
+	if u.log != nil {
+		u.log.Close()
+	}
+	if u.session != nil {
+		_ = u.session.Close() // it was only read
+	}
+}
+
+// verifiedFrom returns the backup in --from.
+func (u *deletionSearch) verifiedFrom() (backup.Entry, error) {
+	if u.named == nil {
+		e, err := u.verified(u.c, u.cluster, u.base, backup.Expected{Openers: u.openers})
+		if err != nil {
+			return e, err
+		}
+		u.named = &e
+	}
+	return *u.named, nil
 }
 
 func (u *deletionSearch) tell(text string) { fmt.Fprintln(u.c.ErrOrStderr(), text) }
@@ -103,12 +165,15 @@ type source struct {
 	name   string
 	prefix string // of the objects' keys
 	past   stored.Past
-	// open returns the history from a revision to a later one, and the backup with which it begins.
-	open func(ctx context.Context, first, last int64) (stored.History, backup.Entry, error)
+	open   opener
 }
+
+// opener returns a history from a revision to a later one, and the backup with which it begins.
+type opener func(ctx context.Context, first, last int64) (stored.History, backup.Entry, error)
 
 // scan reads the history in a verified backup.
 func (u *deletionSearch) scan(ctx context.Context, name string, e backup.Entry) (s source, err error) {
+	u.scanned = append(u.scanned, e.Path)
 	file := filepath.Join(e.Path, backup.SnapshotFile)
 	s = source{name: name, open: func(context.Context, int64, int64) (stored.History, backup.Entry, error) {
 		return stored.InSnapshot(file), e, nil
@@ -127,16 +192,17 @@ func (u *deletionSearch) saveHistory(ctx context.Context) (source, error) {
 		return source{}, err
 	}
 	u.tell("saving the cluster's history, before etcd forgets it")
-	s := session.ConnectAsync(ctx, u.cluster, u.base, cli.Dial(ctx))
-	defer s.Close()
-	s.Operation = cli.Operation(u.c, u.cluster, nil)
 	o := snapshot.Options{Directory: BackupDirectory(u.base, u.directory), Seal: seal}
-	taken, err := snapshot.Take(ctx, s, o.BeforeRepair(), &phase.Runner{Events: transferReporter(u.c.ErrOrStderr())})
+	taken, err := snapshot.Take(ctx, u.connect(ctx), o.BeforeRepair(), &phase.Runner{Events: transferReporter(u.c.ErrOrStderr())})
 	if err != nil {
 		return source{}, err
 	}
 	u.live = backup.Read(taken.Path)
-	return u.scan(ctx, "the cluster's history", u.live)
+	s, err := u.scan(ctx, "the cluster's history", u.live)
+	if err == nil {
+		u.livePast = []stored.Past{s.past}
+	}
+	return s, err
 }
 
 // transferReporter prints how far a long transfer has come, every ten seconds.
@@ -173,25 +239,11 @@ func (u *deletionSearch) inRecentBackups(ctx context.Context) (*Selected, error)
 	if u.from != "" {
 		return nil, nil
 	}
-	all, err := u.store().List()
-	if err != nil {
-		return nil, err
+	mayHaveIt := func(m backup.Manifest) bool {
+		holds := func(revision int64) bool { return m.Snapshot.Compacted < revision && revision <= m.Snapshot.Revision }
+		return time.Since(m.Time) <= recent || slices.ContainsFunc(u.deletions, holds)
 	}
-	ours := ownerOf(u.cluster).Past(all)
-	for _, e := range all {
-		if e.Err != nil || !ours(e.Manifest) || time.Since(e.Manifest.Time) > recent {
-			continue
-		}
-		name := "the history in the backup " + filepath.Base(e.Path)
-		r, err := backup.Verify(ctx, e.Path, backup.Expected{Cluster: u.cluster.Metadata.Name})
-		if err != nil {
-			return nil, err
-		}
-		if !r.Whole {
-			u.miss(name, "the backup is damaged")
-			continue
-		}
-		s, err := u.scan(ctx, name, e)
+	for s, err := range u.savedHistories(ctx, mayHaveIt) {
 		if err != nil {
 			return nil, err
 		}
@@ -202,12 +254,39 @@ func (u *deletionSearch) inRecentBackups(ctx context.Context) (*Selected, error)
 	return nil, nil
 }
 
+// savedHistories reads the wanted ones of this machine's backups, newest first, unless they were read before.
+func (u *deletionSearch) savedHistories(ctx context.Context, wanted func(backup.Manifest) bool) iter.Seq2[source, error] {
+	return func(yield func(source, error) bool) {
+		all, err := u.store().List()
+		if err != nil {
+			yield(source{}, err)
+			return
+		}
+		ours := ownerOf(u.cluster).Past(all)
+		for _, e := range all {
+			if e.Err != nil || !ours(e.Manifest) || !wanted(e.Manifest) || slices.Contains(u.scanned, e.Path) {
+				continue
+			}
+			name := "the history in the backup " + filepath.Base(e.Path)
+			switch r, err := backup.Verify(ctx, e.Path, backup.Expected{Cluster: u.cluster.Metadata.Name}); {
+			case err != nil:
+				yield(source{}, err)
+				return
+			case !r.Whole:
+				u.miss(name, "the backup is damaged")
+			case !yield(u.scan(ctx, name, e)):
+				return
+			}
+		}
+	}
+}
+
 // inFrom takes the backup as it is, if it was taken before the deletion.
 func (u *deletionSearch) inFrom(ctx context.Context) (*Selected, error) {
 	if u.from == "" {
 		return nil, nil
 	}
-	e, err := u.verified(u.c, u.cluster, u.base, backup.Expected{Openers: u.openers})
+	e, err := u.verifiedFrom()
 	if err != nil {
 		return nil, err
 	}
@@ -218,6 +297,9 @@ func (u *deletionSearch) inFrom(ctx context.Context) (*Selected, error) {
 	}
 	if found, err := u.in(ctx, s); found != nil || err != nil {
 		return found, err
+	}
+	if len(u.deletions) > 0 && e.Manifest.Snapshot.Revision >= slices.Min(u.deletions) {
+		return nil, nil // it may hold what was made after the chosen deletion
 	}
 	_, err = s.past.Undo(u.selection)
 	if notHeld, _ := errors.AsType[*stored.NotHeldError](err); notHeld != nil && notHeld.TooLate {
@@ -230,7 +312,7 @@ func (u *deletionSearch) inFrom(ctx context.Context) (*Selected, error) {
 	}
 	moment := fmt.Sprintf("as in the backup of %s, because no history has the moment of the deletion; later changes are lost",
 		e.Manifest.Time.UTC().Format(time.DateTime+"Z"))
-	return &Selected{Set: set, Origin: name, Moment: moment}, err
+	return &Selected{Set: set, Origin: name, Moment: moment, Again: u.withoutSearch()}, err
 }
 
 // in reads the selection from one source.
@@ -238,7 +320,8 @@ func (u *deletionSearch) in(ctx context.Context, s source) (*Selected, error) {
 	if u.newest == nil {
 		u.newest = &s.past
 	}
-	undo, err := s.past.Undo(u.selection)
+	u.seen = append(u.seen, s.past.Deletions)
+	undo, err := s.past.Undo(u.selection, u.deletions...)
 	if err != nil {
 		u.miss(s.String(), err.Error())
 		return nil, nil
@@ -247,7 +330,12 @@ func (u *deletionSearch) in(ctx context.Context, s source) (*Selected, error) {
 	o := bootOptions(u.c, u.cluster)
 	o.Openers = u.openers
 	var history stored.History
-	if history, o.Backup, err = s.open(ctx, first, last); err != nil {
+	history, o.Backup, err = s.open(ctx, first, last)
+	if unreached, is := errors.AsType[*failure.ConflictError](err); is {
+		u.miss(s.String(), "it shows the deletion, but "+unreached.What+": "+unreached.Why)
+		return nil, nil
+	}
+	if err != nil {
 		return nil, err
 	}
 	if o.Values, err = undo.Extract(ctx, history, s.prefix); err != nil {
@@ -257,7 +345,7 @@ func (u *deletionSearch) in(ctx context.Context, s source) (*Selected, error) {
 		u.miss(s.String(), err.Error())
 		return nil, nil
 	}
-	set, err := u.boot(u.c, u.cluster, u.base, o, undo.Selection())
+	set, err := u.serve(o, undo.Selection())
 	if missing, is := errors.AsType[*objects.MissingError](err); is { // an object of that name was deleted, but of another kind
 		u.miss(s.String(), "it shows no deletion of "+missing.What)
 		return nil, nil
@@ -265,10 +353,19 @@ func (u *deletionSearch) in(ctx context.Context, s source) (*Selected, error) {
 	if err != nil {
 		return nil, err
 	}
+	return u.selected(s, undo, set), nil
+}
+
+// selected describes what a source has given, or returns nil if that undoes nothing that was asked for.
+func (u *deletionSearch) selected(s source, undo stored.Undo, set objects.Set) *Selected {
 	undone := undo.Undone(set)
+	if err := undo.Lacks(undone); err != nil {
+		u.miss(s.String(), err.Error())
+		return nil
+	}
 	if len(undone) == 0 {
 		u.miss(s.String(), "it shows only deletions of objects that come back by themselves, or must be named")
-		return nil, nil
+		return nil
 	}
 	if earlier := undo.Earlier(); len(earlier) > 0 {
 		set.Notes = append(set.Notes, "left out what was deleted before its namespace; name it to get it: "+someOf(earlier, stored.Deletion.String))
@@ -277,7 +374,7 @@ func (u *deletionSearch) in(ctx context.Context, s source) (*Selected, error) {
 	moment := "as just before the deletion of " + someOf(undone, func(d stored.Deletion) string {
 		return fmt.Sprintf("%s %s (revision %d)", d.Key, d.When(), d.Revision)
 	})
-	return &Selected{Set: set, Origin: fmt.Sprint("revision-", undone[0].Revision-1), Moment: moment}, nil
+	return &Selected{Set: set, Origin: fmt.Sprint("revision-", undone[0].Revision-1), Moment: moment, Again: u.again(undone), undo: &undo}
 }
 
 func (s source) String() string {
@@ -303,7 +400,7 @@ func someOf(all []stored.Deletion, describe func(stored.Deletion) string) string
 }
 
 func (u *deletionSearch) notFound() error {
-	why := u.misses
+	why := slices.Concat(u.misses, u.unseen())
 	if u.newest != nil {
 		notable := u.newest.Notable(u.namespaces)
 		slices.Reverse(notable)

@@ -4,19 +4,18 @@ import (
 	"context"
 	"errors"
 	"path/filepath"
+	"slices"
 	"time"
 
-	"github.com/ha-install/ha-install/cmd/cli"
 	"github.com/ha-install/ha-install/provision/backup"
 	"github.com/ha-install/ha-install/provision/boot"
 	"github.com/ha-install/ha-install/provision/objects/stored"
-	"github.com/ha-install/ha-install/provision/session"
 	"github.com/ha-install/ha-install/provision/snapshot"
 )
 
 const logName = "the log of changes"
 
-// loggedAfter is the log from just after one revision to another, or to its end if that is 0.
+// loggedAfter is the log from just after one revision to another.
 func loggedAfter(log *snapshot.Log, after, to int64) stored.History {
 	return func(ctx context.Context, visit func(backup.Change) error) error {
 		return log.Changes(ctx, after+1, to, func(r backup.Record, seen time.Time) error {
@@ -29,29 +28,60 @@ func loggedAfter(log *snapshot.Log, after, to int64) stored.History {
 	}
 }
 
-// withLog calls use with the log and its full backups, newest first.
-func (u *deletionSearch) withLog(ctx context.Context, use func(*snapshot.Log, []backup.Manifest) error) error {
-	s := session.ConnectAsync(ctx, u.cluster, u.base, cli.Dial(ctx))
-	defer s.Close()
-	log, err := snapshot.OpenLog(ctx, s, snapshot.LogOptions{Directory: BackupDirectory(u.base, u.directory), Expected: backup.Expected{Openers: u.openers}, Tell: u.tell})
-	if err != nil {
-		return err
+func (u *deletionSearch) hasLog() bool { return u.cluster != nil && u.cluster.Spec.Backup.Log }
+
+// openLog returns the log and its full backups, newest first. It lists the locations only once.
+func (u *deletionSearch) openLog(ctx context.Context) (_ *snapshot.Log, bases []backup.Manifest, err error) {
+	if u.log == nil {
+		o := snapshot.LogOptions{Directory: BackupDirectory(u.base, u.directory), Expected: backup.Expected{Openers: u.openers}, Tell: u.tell}
+		if u.log, err = snapshot.OpenLog(ctx, u.connect(ctx), o); err != nil {
+			return nil, nil, err
+		}
 	}
-	defer log.Close()
-	bases, err := log.Bases()
-	if err == nil && len(bases) == 0 {
-		err = errors.New("no full backup precedes it")
-	}
-	if err != nil {
-		return err
-	}
-	return use(log, bases)
+	bases, err = u.log.Bases()
+	return u.log, bases, err
 }
 
-// scanLog reads the log from a full backup on. What it derives later goes into dir.
-func (u *deletionSearch) scanLog(ctx context.Context, log *snapshot.Log, since backup.Manifest, dir string) (s source, err error) {
-	s = source{name: logName, prefix: backup.PrefixOf(u.cluster.Spec.Kubeadm.ExtraArgs("apiServer"))}
-	s.open = func(ctx context.Context, first, last int64) (stored.History, backup.Entry, error) {
+// logPart is the log between two times.
+type logPart struct {
+	stretches []source // without a gap in any, oldest first
+	// reach has what the stretches cover, and the moment of each backup that is older than they are.
+	reach []stored.Past
+	older bool // the log begins earlier
+}
+
+// scanLog reads the log between two times; a zero until is its end. What its sources derive later goes into dir.
+func (u *deletionSearch) scanLog(ctx context.Context, since, until time.Time, dir string) (part logPart, _ error) {
+	log, bases, err := u.openLog(ctx)
+	if err != nil {
+		return part, err
+	}
+	stretches, older, err := log.Stretches(ctx, since, until)
+	if err != nil {
+		return part, err
+	}
+	if len(stretches) == 0 {
+		return part, errors.New("none of its files is intact")
+	}
+	part.older = older
+	for _, stretch := range stretches {
+		s := source{name: logName, prefix: backup.PrefixOf(u.cluster.Spec.Kubeadm.ExtraArgs("apiServer")), open: fromLog(log, dir)}
+		if s.past, err = stored.Scan(ctx, loggedAfter(log, stretch.After, stretch.Last), s.prefix, stretch.After, u.namespaces); err != nil {
+			return part, err
+		}
+		part.stretches, part.reach = append(part.stretches, s), append(part.reach, s.past)
+	}
+	for _, b := range bases {
+		if at := b.Snapshot.Revision; !older && at < stretches[0].After {
+			part.reach = append(part.reach, stored.Past{From: at, To: at, Since: b.Time, Until: b.Time})
+		}
+	}
+	return part, nil
+}
+
+// fromLog opens a history that begins with a backup which is derived into dir.
+func fromLog(log *snapshot.Log, dir string) opener {
+	return func(ctx context.Context, first, last int64) (stored.History, backup.Entry, error) {
 		e, err := log.BackupAt(ctx, snapshot.Moment{Revision: first}, dir)
 		return func(ctx context.Context, visit func(backup.Change) error) error {
 			if err := backup.Changes(ctx, filepath.Join(e.Path, backup.SnapshotFile), visit); err != nil || first == last {
@@ -60,33 +90,18 @@ func (u *deletionSearch) scanLog(ctx context.Context, log *snapshot.Log, since b
 			return loggedAfter(log, first, last)(ctx, visit)
 		}, e, err
 	}
-	s.past, err = stored.Scan(ctx, loggedAfter(log, since.Snapshot.Revision, 0), s.prefix, since.Snapshot.Revision, u.namespaces)
-	return s, err
 }
 
-// inLog reads ever more of the log, because most deletions are recent.
-func (u *deletionSearch) inLog(ctx context.Context) (found *Selected, _ error) {
-	if u.cluster == nil || !u.cluster.Spec.Backup.Log {
+// gapsOf returns what neither a part of the log nor the cluster's own history shows.
+func (u *deletionSearch) gapsOf(part logPart) []stored.Gap {
+	return stored.Gaps(slices.Concat(part.reach, u.livePast))
+}
+
+func (u *deletionSearch) inLog(ctx context.Context) (*Selected, error) {
+	if !u.hasLog() {
 		return nil, nil
 	}
-	err := u.withLog(ctx, func(log *snapshot.Log, bases []backup.Manifest) (err error) {
-		dir, remove, err := boot.TempDir(bases[0].Bytes())
-		if err != nil {
-			return err
-		}
-		defer func() { err = errors.Join(err, remove()) }()
-		before := len(u.misses)
-		for back := 1; ; back *= 2 {
-			s, err := u.scanLog(ctx, log, bases[min(back, len(bases))-1], dir)
-			if err != nil {
-				return err
-			}
-			u.misses = u.misses[:before] // the longer stretch includes the shorter
-			if found, err = u.in(ctx, s); found != nil || err != nil || back >= len(bases) {
-				return err
-			}
-		}
-	})
+	found, err := u.searchLog(ctx)
 	if err != nil && found == nil {
 		u.miss(logName, "it cannot be read: "+err.Error())
 		u.tell("warning: " + logName + " cannot be read: " + err.Error())
@@ -94,14 +109,48 @@ func (u *deletionSearch) inLog(ctx context.Context) (found *Selected, _ error) {
 	return found, ctx.Err()
 }
 
-// loggedDay returns the deletions of at least the last day, as far as the log goes back.
-func (u *deletionSearch) loggedDay(ctx context.Context) (s source, _ error) {
-	err := u.withLog(ctx, func(log *snapshot.Log, bases []backup.Manifest) (err error) {
-		for len(bases) > 1 && time.Since(bases[0].Time) < 24*time.Hour {
-			bases = bases[1:]
+// searchLog reads ever more of the log, because most deletions are recent.
+func (u *deletionSearch) searchLog(ctx context.Context) (found *Selected, err error) {
+	_, bases, err := u.openLog(ctx)
+	if err != nil {
+		return nil, err
+	}
+	if len(bases) == 0 {
+		return nil, errors.New("no full backup precedes it")
+	}
+	dir, remove, err := boot.TempDir(bases[0].Bytes())
+	if err != nil {
+		return nil, err
+	}
+	defer func() { err = errors.Join(err, remove()) }()
+	before := len(u.misses)
+	for back := time.Hour; ; back *= 4 {
+		since := time.Now().Add(-back)
+		part, err := u.scanLog(ctx, since, time.Time{}, dir)
+		if err != nil {
+			return nil, err
 		}
-		s, err = u.scanLog(ctx, log, bases[0], "")
-		return err
-	})
-	return s, err
+		u.misses, u.gaps = u.misses[:before], u.gapsOf(part) // the longer part includes the shorter
+		for _, s := range slices.Backward(part.stretches) {
+			if found, err = u.in(ctx, s); found != nil || err != nil {
+				return found, err
+			}
+		}
+		if !part.older {
+			return nil, nil
+		}
+	}
+}
+
+// loggedDay returns at least the last day of the log, as far as that goes back.
+func (u *deletionSearch) loggedDay(ctx context.Context) (logPart, error) {
+	_, bases, err := u.openLog(ctx)
+	if err != nil {
+		return logPart{}, err
+	}
+	since := time.Now().Add(-24 * time.Hour)
+	if i := slices.IndexFunc(bases, func(b backup.Manifest) bool { return b.Time.Before(since) }); i >= 0 {
+		since = bases[i].Time
+	}
+	return u.scanLog(ctx, since, time.Time{}, "")
 }

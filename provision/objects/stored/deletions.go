@@ -8,6 +8,7 @@ import (
 	"time"
 
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/types"
 
 	"github.com/ha-install/ha-install/provision/backup"
 	"github.com/ha-install/ha-install/provision/objects"
@@ -16,7 +17,7 @@ import (
 // Deletion is the end of one object. With finalizers it spans many revisions, and a namespace's contents go in between.
 type Deletion struct {
 	Key
-	// Revision is that of its first change. It may have begun earlier, unless the history Reaches it.
+	// Revision is that of its first change. It may have begun earlier, unless it is Reached.
 	Revision int64 `json:"revision"`
 	// Time is zero if it is not known. etcd keeps no times, so unless it is Exact, it is from a Lease that
 	// was renewed shortly before. The control plane renews some every two seconds.
@@ -28,7 +29,13 @@ type Deletion struct {
 	end        int64 // the revision of its last change, or the highest there is
 	controlled bool  // it is known to have had a controller
 	encrypted  bool  // so only the deletion's last change shows
+	late       bool  // the history begins after its first change
+	uid        types.UID
+	contents   []Deletion // of a namespace: what went with it, without the routine
 }
+
+// Reached reports whether its history has the state just before the deletion.
+func (d Deletion) Reached() bool { return !d.late }
 
 // When reads "at 2026-11-23 04:26:01Z", or "at about" that.
 func (d Deletion) When() string {
@@ -56,16 +63,17 @@ type Past struct {
 	// From is the oldest revision whose whole state the history has, and Since about its time, or zero.
 	From  int64
 	Since time.Time
+	// To is its newest revision, and Until about its time, or zero.
+	To    int64
+	Until time.Time
 }
-
-// Reaches reports whether the history has the state just before a deletion.
-func (p Past) Reaches(d Deletion) bool { return d.Revision > p.From }
 
 // Scan finds the deletions in the given namespaces and outside all namespaces. Without namespaces, it finds all.
 // from is the revision up to which the history was compacted.
 func Scan(ctx context.Context, h History, prefix string, from int64, namespaces []string) (Past, error) {
-	s := scanner{Past: Past{From: from}, objects: map[string]seen{}}
+	s := scanner{Past: Past{From: from, To: from}, objects: map[Key]seen{}}
 	err := h(ctx, func(c backup.Change) error {
+		s.To = max(s.To, c.Revision)
 		k, isObject := ParseKey(prefix, c.Key)
 		if !isObject {
 			return nil
@@ -84,14 +92,14 @@ func Scan(ctx context.Context, h History, prefix string, from int64, namespaces 
 
 type scanner struct {
 	Past
-	clock   time.Time
-	objects map[string]seen // those that exist, by key
+	objects map[Key]seen // those that exist
 }
 
 // seen is an object's newest change.
 type seen struct {
 	deletion              int // its place in Deletions, counted from 1; 0 if it is not being deleted
 	controlled, encrypted bool
+	uid                   types.UID
 }
 
 func (s *scanner) setClock(k Key, c backup.Change) {
@@ -99,36 +107,40 @@ func (s *scanner) setClock(k Key, c backup.Change) {
 	if now.IsZero() && k.Kind() == "leases" && k.Namespace == metav1.NamespaceSystem && c.Revision > s.From {
 		now = renewal(c.Value)
 	}
-	if now.After(s.clock) {
-		s.clock = now.UTC().Truncate(time.Second)
+	if now.After(s.Until) {
+		s.Until = now.UTC().Truncate(time.Second)
 	}
 	if s.Since.IsZero() {
-		s.Since = s.clock
+		s.Since = s.Until
 	}
 }
 
 func (s *scanner) add(k Key, c backup.Change) {
-	o := s.objects[c.Key]
+	o := s.objects[k]
 	var began time.Time
 	if !c.Deleted {
 		m, readable := Metadata(c.Value)
 		began = deletionBegan(m)
 		o.controlled = metav1.GetControllerOfNoCopy(&m) != nil
-		o.encrypted = !readable
+		o.encrypted, o.uid = !readable, m.UID
 	}
 	if o.deletion == 0 && (c.Deleted || !began.IsZero()) {
-		d := Deletion{Key: k, Revision: c.Revision, Time: s.clock, end: math.MaxInt64, controlled: o.controlled, encrypted: o.encrypted}
+		d := Deletion{Key: k, Revision: c.Revision, Time: s.Until, end: math.MaxInt64, late: c.Revision <= s.From}
+		d.controlled, d.encrypted, d.uid = o.controlled, o.encrypted, o.uid
 		if !began.IsZero() {
 			d.Time, d.Exact = began, true
 		}
 		s.Deletions = append(s.Deletions, d)
 		o.deletion = len(s.Deletions)
+		if around := s.objects[Key{Resource: objects.Namespaces, Name: k.Namespace}].deletion; around > 0 && !d.Routine() {
+			s.Deletions[around-1].contents = append(s.Deletions[around-1].contents, d)
+		}
 	}
-	s.objects[c.Key] = o
+	s.objects[k] = o
 	if c.Deleted {
 		s.Deletions[o.deletion-1].Finished = true
 		s.Deletions[o.deletion-1].end = c.Revision
-		delete(s.objects, c.Key)
+		delete(s.objects, k)
 	}
 }
 

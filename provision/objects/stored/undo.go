@@ -15,11 +15,12 @@ import (
 	"github.com/ha-install/ha-install/provision/objects"
 )
 
-// Undo says at which moment each object of a selection is read: just before its own last deletion, or
+// Undo says at which moment each object of a selection is read: just before its own deletion, or
 // before that of its namespace if the whole namespace is selected.
 type Undo struct {
 	selection objects.Selection
 	past      Past
+	wanted    []int64 // the revisions of the deletions that the user has chosen
 	// deletions has the namespaces. With names, it has their objects of any kind, because only an API server knows the kinds.
 	deletions map[Key]Deletion
 }
@@ -33,27 +34,36 @@ type NotHeldError struct {
 
 func (e *NotHeldError) Error() string { return e.Why }
 
-// Undo finds the moments for a selection, or returns a *NotHeldError.
-func (p Past) Undo(s objects.Selection) (Undo, error) {
-	u := Undo{selection: s, past: p, deletions: map[Key]Deletion{}}
+// Undo finds the moments for a selection, or returns a *NotHeldError. Of an object's deletions it takes the one that
+// has a wanted revision, or else the last.
+func (p Past) Undo(s objects.Selection, wanted ...int64) (Undo, error) {
+	u := Undo{selection: s, past: p, wanted: wanted, deletions: map[Key]Deletion{}}
 	last := map[Key]Deletion{}
 	for _, d := range p.Deletions {
-		last[d.Key] = d
-	}
-	if len(s.Names) == 0 {
-		for _, name := range s.Namespaces {
-			if err := u.addNamespace(name, last); err != nil {
-				return u, err
-			}
+		if before, twice := last[d.Key]; !twice || !slices.Contains(wanted, before.Revision) {
+			last[d.Key] = d
 		}
-		return u, nil
 	}
-	for _, arg := range s.Names {
-		if err := u.addNamed(arg, last); err != nil {
+	args, add := s.Names, u.addNamed
+	if len(s.Names) == 0 {
+		args, add = s.Namespaces, u.addNamespace
+	}
+	for _, arg := range args {
+		if err := add(arg, last); err != nil {
 			return u, err
 		}
 	}
-	return u, nil
+	return u, u.Lacks(slices.Collect(maps.Values(u.deletions)))
+}
+
+// Lacks returns a *NotHeldError unless each wanted deletion is among the given ones.
+func (u Undo) Lacks(among []Deletion) error {
+	for _, revision := range u.wanted {
+		if !slices.ContainsFunc(among, func(d Deletion) bool { return d.Revision == revision }) {
+			return &NotHeldError{Why: fmt.Sprintf("it shows no deletion of the selection at revision %d", revision)}
+		}
+	}
+	return nil
 }
 
 func (u Undo) addNamespace(name string, last map[Key]Deletion) error {
@@ -61,7 +71,7 @@ func (u Undo) addNamespace(name string, last map[Key]Deletion) error {
 	switch {
 	case !deleted:
 		return &NotHeldError{Why: "it shows no deletion of the namespace " + name}
-	case !u.past.Reaches(d):
+	case d.late:
 		return tooLate(d)
 	case d.encrypted:
 		return &NotHeldError{TooLate: true, Why: "namespaces are encrypted at rest, so it does not show when the deletion of " + name + " began"}
@@ -76,8 +86,8 @@ func (u Undo) addNamed(arg string, last map[Key]Deletion) error {
 	found := false
 	for _, d := range u.past.Deletions {
 		switch {
-		case d != last[d.Key], name != "" && d.Name != name:
-		case u.past.Reaches(d):
+		case d.Revision != last[d.Key].Revision, name != "" && d.Name != name:
+		case !d.late:
 			u.deletions[d.Key] = d
 			found = true
 		case name != "":
