@@ -4,6 +4,8 @@ import (
 	"maps"
 	"math/rand/v2"
 	"slices"
+
+	"github.com/ha-install/ha-install/inventory"
 )
 
 // Walk is a cluster, and what happens to it.
@@ -44,6 +46,7 @@ func Draw(seed uint64, length int, without ...string) Walk {
 		urn = append(urn, slices.Repeat([]string{what}, moves[what].weight)...)
 	}
 	w := Walk{Seed: seed, Layout: Layouts[d.IntN(len(Layouts))]}
+	w.Layout.Backups = seed%2 == 0 && w.Layout.Mode != inventory.BalancerExternal // an adopted cluster has none by default
 	if d.IntN(2) == 0 {
 		w.Moves = d.meeting()
 	}

@@ -25,22 +25,27 @@ type Layout struct {
 	Mode    inventory.BalancerMode // external for an adopted cluster
 	Plugin  inventory.CNIPlugin
 	Masters int
+	Backups bool // the inventory has no section spec.backup; otherwise it turns them off
 }
 
 func (l Layout) String() string {
-	return fmt.Sprintf("%d masters, mode %s, plugin %s", l.Masters, l.Mode, l.Plugin)
+	text := fmt.Sprintf("%d masters, mode %s, plugin %s", l.Masters, l.Mode, l.Plugin)
+	if l.Backups {
+		text += ", with backups"
+	}
+	return text
 }
 
 // Layouts have each balancer mode and each pod network.
 var Layouts = []Layout{
-	{inventory.BalancerDedicated, inventory.CNIFlannel, 3},
-	{inventory.BalancerDedicated, inventory.CNIFlannel, 4},
-	{inventory.BalancerDedicated, inventory.CNICilium, 3},
-	{inventory.BalancerMasters, inventory.CNIFlannel, 3},
-	{inventory.BalancerMasters, inventory.CNICilium, 4},
-	{inventory.BalancerLocal, inventory.CNIFlannel, 4},
-	{inventory.BalancerLocal, inventory.CNICilium, 3},
-	{inventory.BalancerExternal, inventory.CNINone, 3},
+	{Mode: inventory.BalancerDedicated, Plugin: inventory.CNIFlannel, Masters: 3},
+	{Mode: inventory.BalancerDedicated, Plugin: inventory.CNIFlannel, Masters: 4},
+	{Mode: inventory.BalancerDedicated, Plugin: inventory.CNICilium, Masters: 3},
+	{Mode: inventory.BalancerMasters, Plugin: inventory.CNIFlannel, Masters: 3},
+	{Mode: inventory.BalancerMasters, Plugin: inventory.CNICilium, Masters: 4},
+	{Mode: inventory.BalancerLocal, Plugin: inventory.CNIFlannel, Masters: 4},
+	{Mode: inventory.BalancerLocal, Plugin: inventory.CNICilium, Masters: 3},
+	{Mode: inventory.BalancerExternal, Plugin: inventory.CNINone, Masters: 3},
 }
 
 // spares is how many masters a walk can add or use as replacements.
@@ -60,6 +65,9 @@ func (l Layout) inventory() *inventory.Cluster {
 		c = clusters.BalancedLocally(c)
 	case inventory.BalancerExternal:
 		c = scenario.ForeignCluster(false)
+	}
+	if l.Backups {
+		c = clusters.WithBackup(c, "")
 	}
 	return edited(c, func(c *inventory.Cluster) {
 		if l.Plugin == inventory.CNICilium {
