@@ -15,50 +15,48 @@ import (
 	"github.com/ha-install/ha-install/provision/phase"
 )
 
-const scheduleHelp = `schedule installs this program and a systemd timer on every master, as configured
-in the inventory:
+const scheduleHelp = `schedule gives every master this program and a systemd timer, as the inventory says.
+apply does the same, so you need this verb only to change nothing else.
+
+Without a section spec.backup, the masters take a backup every day, record every
+change in between, and keep a week. An adopted cluster has no such default.
 
   spec:
     backup:
-      schedule: 6h             # from 1m to 744h; or cron in UTC: "0 2 * * *"
+      schedule: 6h             # from 1m to 744h; cron in UTC: "0 2 * * *"; or off
       keep: 7                  # intact backups that each master keeps
       keepDays: 14             # and all of the last 14 days
-      log: true                # record every change in between, for restore --at
-      recipients: [age1...]    # who can decrypt the cluster's keys in them
+      log: false               # do not record the changes, which restore --at needs
+      recipients: [age1...]    # more keys that can open the backups
 
-"keep" counts backups, not time: with 6h and 7, a backup is deleted after 42 hours.
+Without "keep" and "keepDays", one backup of each of the last 7 days stays too.
+"keep" alone counts backups: with 6h and 7, a backup is deleted after 42 hours.
 
 The masters take turns: one master takes each backup that is due. If it is down or
-fails, the next one takes over. That master holds an etcd lease, using its own
-member and certificate, and records the finished backup in etcd. No backup is
-taken without quorum.
+fails, the next one takes over. No backup is taken without quorum.
 
-The backup is taken and verified as by "ha-install backup create", from the local
-member unless that is the leader. It is stored in /var/lib/ha-install/backups,
-readable only by root. Backups beyond "keep" are deleted, ahead of the new backup
-if the disk is too full for it. The newest intact backup is always kept, and so
-are backups of an earlier cluster with the same name. A restore is soon followed
-by a new backup. Without recipients, backups contain no keys. A passphrase is not
-supported, because it would be stored on the masters.
+The backup is taken and verified as by "ha-install backup create", with the
+cluster's keys. It is stored in /var/lib/ha-install/backups, readable only by root,
+and copied to the other masters through their port 2378. If that port is closed,
+each master takes its own.
 
-Each backup is copied in parallel to spec.backup.copies and read back. "keep" also
-applies to the scheduled backups there. The masters get the credentials they need
-as root-only files, which --plan lists:
+Each backup also goes to spec.backup.copies, where "keep" applies too. The masters
+get the credentials as root-only files, which --plan lists:
 
   sftp://...       the key in ssh.identityFiles, without a passphrase, and the
                    server's known host keys; no agent, no bastion
-  s3://...         the two keys that "backup create" would use here, and the CA
-  masters:///dir   none: masters use etcd's certificates to send to each other,
-                   on port 2378 of the internal addresses, where systemd listens
+  s3://...         the keys in credentialsFile, and the CA. Only if "schedule" is
+                   written, also the keys in this machine's environment or ~/.aws
+  masters:///dir   none: masters use etcd's certificates to send to each other
 
-A failed copy is retried later, and the backup is kept.
+If "schedule" is not written, the masters leave out a destination that they cannot
+use, and the run says so. A failed copy is tried again.
 
-"ha-install status" shows the newest backup's age, location and failed copies. It
-warns if a whole scheduled backup was missed, or if a timer is missing.
+"ha-install status" shows what each place can restore.
 
 A second run only updates credentials that have changed. --off removes the timers,
-program and credentials, and keeps backups and copies. If the inventory sets
-spec.backup.schedule, apply also installs the timers, so a new master gets one.
+program and credentials, and keeps backups and copies. The next apply installs them
+again, unless the inventory says "schedule: off".
 
 ` + cli.InterruptHelp + "\n\n" + progress.EventHelp
 

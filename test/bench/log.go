@@ -52,7 +52,7 @@ func (b *bench) logRows(ctx context.Context, w io.Writer) error {
 		return err
 	}
 	path := filepath.Join(b.dir, "logged.yaml")
-	if err := b.lab.WriteInventory(path, lab.InventoryOptions{Failover: b.speed, Log: true}); err != nil {
+	if err := b.lab.WriteInventory(path, lab.InventoryOptions{Failover: b.speed}); err != nil {
 		return err
 	}
 	if _, err := b.logged(ctx, "apply", path); err != nil {

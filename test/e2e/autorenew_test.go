@@ -209,7 +209,7 @@ func endShortCertificates(t *testing.T, yearly, plain string) {
 		}
 	}
 	applyBesideTimers(t, plain)
-	for host, left := range onEach(t, masters, "ls -d /etc/systemd/system/hainstall-renew.* /etc/ha-install/renewal.json /usr/local/lib/ha-install 2>/dev/null; systemctl is-active hainstall-renew.timer; exit 0") {
+	for host, left := range onEach(t, masters, "ls -d /etc/systemd/system/hainstall-renew.* /etc/ha-install/renewal.json 2>/dev/null; systemctl is-active hainstall-renew.timer; exit 0") {
 		if strings.TrimSpace(left) != "inactive" {
 			t.Errorf("%s: left %q", host, left)
 		}

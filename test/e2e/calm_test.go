@@ -28,18 +28,19 @@ func wantCalmInstall(t *testing.T, stdout string) {
 	if alarming := regexp.MustCompile(`refused|forbidden|DEGRADED|slow or down`).FindString(stdout); alarming != "" {
 		t.Errorf("a flawless install says %q:\n%s", alarming, stdout)
 	}
-	for _, want := range []string{"growing: 2 of 3", "production still lacks: scheduled backups"} {
+	for _, want := range []string{"growing: 2 of 3", "production still lacks: a copy outside the cluster"} {
 		if !strings.Contains(stdout, want) {
 			t.Errorf("the output lacks %q:\n%s", want, stdout)
 		}
 	}
 }
 
-// statusOnOneScreen shows the healthy cluster on a terminal, without and with a backup.
+// statusOnOneScreen shows the healthy cluster on a terminal, with the backup that its install has begun.
 func statusOnOneScreen(t *testing.T) {
-	const noBackup = "no backup is scheduled"
+	const backups = "every 24h0m0s"
 	path := writeInventory(t, nil, nil)
 	awaitFaultless(t, path, time.Minute)
+	awaitScheduled(t, masters, 1, time.Minute)
 	onTerminal := func(args ...string) string {
 		x := atTerminal(t, append([]string{"status", path}, args...)...)
 		x.end(t, 0)
@@ -51,11 +52,10 @@ func statusOnOneScreen(t *testing.T) {
 	if len(lines) > 24 || slices.ContainsFunc(lines, func(l string) bool { return len(l) > 100 }) || !strings.Contains(text, "\nPASS  (") {
 		t.Errorf("it does not pass on 24 rows of 100 columns:\n%s", text)
 	}
-	if wide := onTerminal("-o", "wide"); !strings.Contains(wide, "OPERATION") || !strings.Contains(wide, noBackup) {
+	if wide := onTerminal("-o", "wide"); !strings.Contains(wide, "OPERATION") || !strings.Contains(wide, backups) {
 		t.Errorf("-o wide:\n%s", wide)
 	}
-	ha(t, "backup", "create", path).want(t, 0)
-	if r := ha(t, "status", path); !strings.Contains(r.stdout, "OPERATION") || strings.Contains(r.stdout, noBackup) {
-		t.Errorf("in a pipe, with a backup:\n%s", r.stdout)
+	if r := ha(t, "status", path); !strings.Contains(r.stdout, "OPERATION") || !strings.Contains(r.stdout, backups) {
+		t.Errorf("in a pipe:\n%s", r.stdout)
 	}
 }

@@ -63,6 +63,9 @@ func askHosts(hosts []string, script string) (map[string]string, error) {
 	return answers, failed
 }
 
+// byTheTimers selects for find what the masters' backups and their log write at any time.
+const byTheTimers = `-path /var/lib/ha-install/backups -o -path '/var/lib/ha-install/*backup-state.json*' -o -path '/var/lib/ha-install/*log-state.json*'`
+
 // bareFootprint lists everything that an installer could change on a host: files (mode, size,
 // owner, mtime), units, kernel settings and addresses. It reads unit state from the links in
 // /etc and /run, because systemd would load every unit. It omits what logins and time change,
@@ -70,11 +73,11 @@ func askHosts(hosts []string, script string) (map[string]string, error) {
 // which even a refused run writes.
 const bareFootprint = `set -u
 find /etc /opt /root /usr /var/lib /var/cache /home -xdev \
-	\( -path /var/lib/ha-install/lock -o -path /var/lib/ha-install/journal -o -path /var/lib/systemd -o -path /var/lib/private -o -path /usr/share \) -prune -o \
+	\( -path /var/lib/ha-install/lock -o -path /var/lib/ha-install/journal -o ` + byTheTimers + ` -o -path /var/lib/systemd -o -path /var/lib/private -o -path /usr/share \) -prune -o \
 	-path /var/lib/ha-install -o \
 	\( -type d -printf '%p %m %u\n' -o -printf '%p %m %u %s %T@ %l\n' \) 2>/dev/null | sort
 find /run/systemd/system /run/systemd/transient -printf '%p %l\n' 2>/dev/null | sort
-systemctl list-units --type=service --state=running --no-legend --no-pager --plain | awk '{print "running", $1}' | grep -v user@ | sort
+systemctl list-units --type=service --state=running --no-legend --no-pager --plain | awk '{print "running", $1}' | grep -v -e user@ -e hainstall-receive@ | sort
 sysctl -n net.ipv4.ip_forward net.ipv4.ip_nonlocal_bind 2>/dev/null
 ip -oneline -4 address show | awk '{print $2, $4}'
 exit 0
@@ -85,7 +88,8 @@ exit 0
 const clusterFootprint = `set -u
 find /etc/kubernetes /etc/haproxy /etc/keepalived /etc/containerd /etc/cni /etc/systemd /etc/sysctl.d /etc/modules-load.d /etc/crictl.yaml \
 	/usr/local/bin /opt/cni /var/lib/ha-install /var/lib/kubelet/config.yaml /var/lib/kubelet/kubeadm-flags.env \
-	-xdev \( -path /var/lib/ha-install/lock -o -path /var/lib/ha-install/journal \) -prune -o \
+	-xdev \( -path /var/lib/ha-install/lock -o -path /var/lib/ha-install/journal -o ` + byTheTimers + ` \) -prune -o \
+	-path /var/lib/ha-install -o \
 	-printf '%p %m %u %s %T@ %C@ %l\n' 2>/dev/null | sort
 if [ -x /usr/local/bin/ctr ]; then ctr -n k8s.io tasks ls | awk '$3 == "RUNNING" {print $1, $2}' | sort; fi
 for unit in kubelet containerd haproxy keepalived; do

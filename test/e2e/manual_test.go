@@ -11,7 +11,6 @@ import (
 	"testing"
 	"time"
 
-	"filippo.io/age"
 	"sigs.k8s.io/yaml"
 
 	"github.com/ha-install/ha-install/test/s3server"
@@ -29,12 +28,7 @@ func theManualsWalk(t *testing.T) {
 	awaitFaultless(t, plain, time.Minute)
 	t.Chdir(t.TempDir())
 	t.Setenv("KUBECONFIG", "kubeconfig")
-	t.Cleanup(func() { // leave no timer for later parts
-		ha(t, "backup", "schedule", "--off", plain).want(t, 0)
-		if _, err := askHosts(masters, "rm -rf /var/lib/ha-install/backups"); err != nil {
-			t.Error(err)
-		}
-	})
+	t.Cleanup(func() { ha(t, "backup", "schedule", "--yes", plain).want(t, 0) }) // later parts have the default again
 	ran := 0
 	for _, block := range regexp.MustCompile("(?ms)^```(yaml|console)\n(.*?)^```$").FindAllStringSubmatch(string(page), -1) {
 		switch language, text := block[1], block[2]; {
@@ -72,19 +66,11 @@ func runShownCommands(t *testing.T, block string) int {
 	return len(shown)
 }
 
-// withShownBackups writes the lab's inventory with the page's spec.backup, and the files that the
-// reader makes for it. Only the recipient and the S3 server differ from the page.
+// withShownBackups writes the lab's inventory with the page's spec.backup, and the file that the
+// reader makes for it. Only the S3 server differs from the page.
 func withShownBackups(t *testing.T, block string, bucket *s3server.Server) string {
-	id, err := age.GenerateHybridIdentity()
-	if err != nil {
-		t.Fatal(err)
-	}
-	if err := os.WriteFile("key.txt", []byte(id.String()+"\n"), 0o600); err != nil {
-		t.Fatal(err)
-	}
 	copyForTheWalk(t, bucket.CredentialsFile, "s3-credentials")
-	block = strings.NewReplacer("[age1...]", "["+id.Recipient().String()+"]",
-		"endpoint: https://s3.example.com", "endpoint: "+bucket.Endpoint+"\n        caFile: "+bucket.CAFile).Replace(block)
+	block = strings.ReplaceAll(block, "endpoint: https://s3.example.com", "endpoint: "+bucket.Endpoint+"\n        caFile: "+bucket.CAFile)
 	var shown document
 	if err := yaml.Unmarshal([]byte(block), &shown); err != nil {
 		t.Fatal(err)

@@ -29,18 +29,18 @@ func manualFile(t *testing.T, name string) string {
 	return string(text)
 }
 
-func nightlyBackups(d document) { d.spec()["backup"] = map[string]any{"schedule": "0 2 * * *"} }
+func nightlyBackups(d document) {
+	d.spec()["backup"] = map[string]any{"schedule": "0 2 * * *", "log": false}
+}
 
-// scheduleNightly has a schedule until the test ends.
+// scheduleNightly has that schedule in place of the default until the test ends.
 func scheduleNightly(t *testing.T) {
 	t.Helper()
 	path := writeInventory(t, nil, nightlyBackups)
+	withoutDefaultBackups(t)
 	etcdctl(t, "cp-1", "del", "/ha-install/backup/last") // an earlier part has taken tonight's backup
 	ha(t, "backup", "schedule", path).want(t, 0)
-	t.Cleanup(func() {
-		ha(t, "backup", "schedule", "--off", path).want(t, 0)
-		onEach(t, masters, "umount /var/lib/ha-install/backups; rm -rf /var/lib/ha-install/backups")
-	})
+	t.Cleanup(func() { onEach(t, masters, "umount --lazy /var/lib/ha-install/backups; exit 0") })
 }
 
 // setUpMonitoring follows monitoring.md on a spare host.

@@ -60,10 +60,7 @@ func moments(t *testing.T) {
 			"copies": []map[string]any{{"to": "s3://backups/of", "endpoint": bucket.Endpoint, "credentialsFile": bucket.CredentialsFile, "caFile": bucket.CAFile}}}
 	}
 	l.path = writeInventory(t, nil, l.edit)
-	t.Cleanup(func() { // leave no recorder for later parts, even after a failure
-		ha(t, "backup", "schedule", "--off", "--yes", l.path).want(t, 0)
-		_, _ = askHosts(masters, "rm -rf "+templates.BackupDir)
-	})
+	withoutDefaultBackups(t) // they lack the recipient
 	ha(t, "backup", "schedule", "--yes", l.path).want(t, 0)
 	for _, p := range []part{
 		{"the recorders are light", l.recordersAreLight},

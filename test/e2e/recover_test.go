@@ -53,6 +53,7 @@ func broughtBack(t *testing.T) {
 func fromTheBackup(t *testing.T) {
 	path := writeInventory(t, nil, nil)
 	awaitFaultless(t, path, 3*time.Minute)
+	withoutDefaultBackups(t) // their log would bring back the later changes, too
 	store := t.TempDir()
 	makeConfigMap(t, "before-backup")
 	deleteConfigMap(t, "after-backup")
@@ -166,6 +167,7 @@ func turnOn(t *testing.T, hosts ...string) {
 func fromARebootedSurvivor(t *testing.T) {
 	path := writeInventory(t, nil, nil)
 	awaitFaultless(t, path, 3*time.Minute)
+	withoutDefaultBackups(t)
 	leadAt(t, survivor)
 	ps := startProbes(t, kubeconfigOf(t, path))
 	others := []string{"cp-2", "cp-3"}

@@ -17,6 +17,7 @@ import (
 	"filippo.io/age"
 
 	"github.com/ha-install/ha-install/provision/backup"
+	"github.com/ha-install/ha-install/templates"
 	"github.com/ha-install/ha-install/test/s3server"
 )
 
@@ -32,6 +33,21 @@ const (
 	onMasters      = "/var/lib/ha-install/backups/" + clusterName
 	copyDir        = "/var/backups/ha-install"
 )
+
+// withoutDefaultBackups removes the masters' timers, backups and log. When the test ends, it does so again, and turns the default on.
+func withoutDefaultBackups(t *testing.T) {
+	t.Helper()
+	plain := writeInventory(t, nil, nil)
+	drop := func() {
+		ha(t, "backup", "schedule", "--off", "--yes", plain).want(t, 0)
+		onEach(t, masters, "rm -rf "+templates.BackupDir+"/*")
+	}
+	drop()
+	t.Cleanup(func() {
+		drop()
+		ha(t, "backup", "schedule", "--yes", plain).want(t, 0)
+	})
+}
 
 // backupsBySchedule schedules a backup every two minutes. Each period must get exactly one,
 // even with a master off. Status must report its age, and it must verify, including its keys.
@@ -50,18 +66,18 @@ func backupsBySchedule(t *testing.T) {
 		ssh := maps.Clone(d.ssh())
 		user := ssh["user"].(string)
 		delete(ssh, "user") // the URL has it
-		d.spec()["backup"] = map[string]any{"schedule": schedulePeriod.String(), "keep": 3, "recipients": []string{id.Recipient().String()},
+		d.spec()["backup"] = map[string]any{"schedule": schedulePeriod.String(), "keep": 3, "log": false, "recipients": []string{id.Recipient().String()},
 			"copies": []map[string]any{{"to": "masters://" + copyDir},
 				{"to": "sftp://" + user + "@" + addressOf(t, sftpHost) + copiesAtHost, "ssh": ssh},
 				{"to": "s3://backups/of", "endpoint": bucket.Endpoint, "credentialsFile": bucket.CredentialsFile, "caFile": bucket.CAFile}}}
 	})
-	awaitFaultless(t, path, time.Minute)
-	t.Cleanup(func() { // leave no timer for later parts, even after a failure
-		ha(t, "backup", "schedule", "--off", "--yes", path)
-		_, _ = askHosts(masters, "rm -rf /var/lib/ha-install/backups "+copyDir)
+	awaitFaultless(t, writeInventory(t, nil, nil), time.Minute)
+	withoutDefaultBackups(t)
+	t.Cleanup(func() {
+		_, _ = askHosts(masters, "rm -rf "+copyDir)
 		_, _ = askHosts([]string{sftpHost}, "rm -rf "+copiesAtHost)
 	})
-	if r := ha(t, "status", path); r.code != 0 || !strings.Contains(r.stdout, "no master has the timer") {
+	if r := ha(t, "status", path); r.code == 0 || !strings.Contains(r.stdout, "no master has the timer") {
 		t.Errorf("before: exit %d\n%s", r.code, r.tail())
 	}
 	ha(t, "backup", "schedule", "--plan", path).want(t, 2)
@@ -108,7 +124,7 @@ func backupsBySchedule(t *testing.T) {
 	ha(t, "backup", "schedule", "--off", path).want(t, 0)
 	kept := scheduledOn(t, masters)
 	for name, out := range onEach(t, masters, "ls -A /etc/systemd/system/hainstall-* /etc/ha-install /usr/local/lib/ha-install 2>/dev/null; systemctl is-active hainstall-backup.timer hainstall-receive.socket; ss -Hltn 'sport = :2378'; exit 0") {
-		if left := strings.TrimPrefix(strings.TrimSpace(out), "/etc/ha-install:\n"); left != "inactive\ninactive" {
+		if left := strings.TrimPrefix(strings.TrimSpace(out), "/etc/ha-install:\n"+filepath.Base(backup.IdentityPath)+"\n"); left != "inactive\ninactive" {
 			t.Errorf("%s: left %q", name, out)
 		}
 	}
@@ -207,18 +223,20 @@ type scheduledBackup struct {
 	Time time.Time
 }
 
-// scheduledOn lists the finished backups on the hosts, oldest first.
+// scheduledOn lists the finished backups that the hosts have taken, oldest first. It leaves out the copies of each other's.
 func scheduledOn(t *testing.T, hosts []string) []scheduledBackup {
 	t.Helper()
 	var all []scheduledBackup
-	there, _ := askHosts(hosts, "ls -1 "+onMasters+" 2>/dev/null; exit 0")
+	there, _ := askHosts(hosts, "cat "+onMasters+"/*/"+backup.ManifestFile+" 2>/dev/null; exit 0")
 	for name, out := range there {
-		for _, dir := range strings.Fields(out) {
-			at, err := time.Parse("2006-01-02T15-04-05Z", dir)
-			if err != nil {
-				t.Errorf("%s has %q among its backups", name, dir)
+		for manifests := json.NewDecoder(strings.NewReader(out)); manifests.More(); {
+			var m backup.Manifest
+			if err := manifests.Decode(&m); err != nil {
+				t.Fatalf("%s has a damaged manifest: %v", name, err)
 			}
-			all = append(all, scheduledBackup{name, onMasters + "/" + dir, at})
+			if m.TakenBy == name {
+				all = append(all, scheduledBackup{name, onMasters + "/" + backup.Name(m.Time), m.Time})
+			}
 		}
 	}
 	slices.SortFunc(all, func(a, b scheduledBackup) int { return a.Time.Compare(b.Time) })

@@ -4,6 +4,7 @@ package e2e
 
 import (
 	"fmt"
+	"os"
 	"strings"
 	"testing"
 	"time"
@@ -43,10 +44,12 @@ func wantNothingShared(t *testing.T) {
 }
 
 // wantOneCopy calls run with an inventory across theLine, and counts the bytes that go to the hosts.
-func wantOneCopy(t *testing.T, version string, run func(inventory string)) {
+// program is the size of ha-install itself, if the masters get it.
+func wantOneCopy(t *testing.T, version string, program int64, run func(inventory string)) {
 	t.Helper()
 	setOperatorHome("") // the inventory is rerouted once, below
 	path, software := bundled(t, version)
+	software += program
 	fromAfar(t, slowline.Shape{})
 	before, _ := theLine.Bytes()
 	began := time.Now()
@@ -64,8 +67,12 @@ func wantOneCopy(t *testing.T, version string, run func(inventory string)) {
 // has the new software. It leaves that cluster, with the upgrade unfinished.
 func softwareCrossesOnce(t *testing.T) {
 	recreate(t, baseHosts...)
-	wantOneCopy(t, lab.OlderVersion, func(inventory string) { ha(t, "apply", inventory).want(t, 0) })
-	wantOneCopy(t, lab.DefaultVersion, func(inventory string) {
+	program, err := os.Stat(binary)
+	if err != nil {
+		t.Fatal(err)
+	}
+	wantOneCopy(t, lab.OlderVersion, program.Size(), func(inventory string) { ha(t, "apply", inventory).want(t, 0) })
+	wantOneCopy(t, lab.DefaultVersion, 0, func(inventory string) {
 		prepared := false
 		r := haWatched(t, func(line string) bool {
 			if strings.Contains(line, "fetched ") || strings.Contains(line, "own copy") {

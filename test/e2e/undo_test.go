@@ -15,6 +15,7 @@ import (
 
 // undoWithoutABackup deletes a namespace with its definition, and then one object. Both come back from etcd's own history.
 func undoWithoutABackup(t *testing.T) {
+	withoutDefaultBackups(t)
 	path := writeInventory(t, nil, nil)
 	undo := []string{"restore", "objects", "--before-deletion", "--backup-directory", t.TempDir(), "-n", "shop", path}
 	shop, err := os.ReadFile("testdata/shop.yaml")
@@ -78,11 +79,9 @@ func theDatabaseIsDeleted(t *testing.T) {
 		}
 		l.checkAfterOutage(t, what+" in "+r.took.Round(time.Second).String())
 	}
-	undo("undo with no backup", "the cluster's history", func(*testing.T) {})
+	undo("undo at once", "the cluster's history", func(*testing.T) {})
 
-	all.edit = func(d document) { d.spec()["backup"] = map[string]any{"schedule": "1h", "log": true} }
 	path := all.inventory(t, lab.DefaultVersion)
-	ha(t, "backup", "schedule", path).want(t, 0)
 	err := lab.Await(t.Context(), "the log's first backup", 8*time.Minute, func(context.Context) error {
 		if st, _ := statusOf(t, path); st.ScheduledBackups == nil || st.ScheduledBackups.Newest.Path == "" {
 			return errors.New("there is none")

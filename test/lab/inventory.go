@@ -24,8 +24,6 @@ type InventoryOptions struct {
 	Bundle    string // a file to install from, instead of the mirror
 	// Routed gives each node its own balancer, and its address behind the router. See Route.
 	Routed bool
-	// Log schedules a daily backup with a log of changes, both only on the masters.
-	Log bool
 }
 
 var (
@@ -89,8 +87,8 @@ func (l *Lab) WriteInventory(path string, opts InventoryOptions) error {
 	var out bytes.Buffer
 	if err := tmpl.Execute(&out, map[string]any{
 		"Version": opts.Version, "VIP": l.VIP, "Key": l.Key(), "KnownHosts": l.KnownHosts(),
-		"SlowDials": opts.SlowDials, "Log": opts.Log,
-		"Mirror": MirrorAddress, "Trust": filepath.Join(l.MirrorDir(), "trust.pem"), "Upstream": FromUpstream(),
+		"SlowDials": opts.SlowDials,
+		"Mirror":    MirrorAddress, "Trust": filepath.Join(l.MirrorDir(), "trust.pem"), "Upstream": FromUpstream(),
 		"Routed": opts.Routed, "Failover": opts.Failover, "Bundle": opts.Bundle, "Light": opts.Light, "Hosts": hosts, "CgroupV1": cgroupV1(),
 		"Containers": l.Provider == providerLXC, "Mixed": machines, "IsContainer": containers,
 	}); err != nil {
