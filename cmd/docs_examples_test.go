@@ -78,7 +78,7 @@ func TestInventoriesInTheManualAreValid(t *testing.T) {
 // The package inventory parses all examples. This adds the checks of kubeadm and the API server.
 func TestTheProductionExampleIsValid(t *testing.T) {
 	code, out, errOut := run(t, "", "validate", "../inventory/examples/production.yaml")
-	if code != 0 || !strings.Contains(out, "3 masters, 5 workers, 3 balancers on the masters") || !strings.Contains(errOut, "you cannot decrypt") {
+	if code != 0 || !strings.Contains(out, "3 masters, 5 workers, 3 balancers on the masters") || strings.Contains(errOut, "recipients") {
 		t.Errorf("exit code %d: %s%s", code, out, errOut)
 	}
 }

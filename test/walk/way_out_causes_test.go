@@ -204,7 +204,7 @@ var causes = map[string]situation{
 			o.must("replace INVENTORY cp-3")
 		}
 	}},
-	"unprotected":      on(threeMasters, func(o *Operator) { o.use(scenario.BackedUpEvery(o.Current(), "6h")) }),
+	"unprotected":      on(threeMasters, func(o *Operator) { o.use(clusters.WithBackup(o.Current(), "schedule: 6h")) }),
 	"etcd-quota":       on(threeMasters, (*Operator).mustFill),
 	"log-out-of-range": etcdEnds("panic: tocommit(9) is out of range [lastIndex(5)]"),
 	"damaged-database": etcdEnds("panic: freepages: failed to get all reachable pages"),
