@@ -253,6 +253,8 @@ func valueSurface(t *testing.T, path string, typ reflect.Type) []string {
 		return []string{path + " timestamp"}
 	case *[]byte:
 		return []string{path + " base64"}
+	case *inventory.Backup: // its encoding only leaves out the defaults
+		return fieldSurface(t, path, typ)
 	case json.Marshaler, encoding.TextMarshaler: // its encoding decides, below
 	default:
 		switch typ.Kind() {
