@@ -145,7 +145,8 @@ func TestAWatchNeverBeginsFarBack(t *testing.T) {
 	m.run(wasDown)
 	var told []string
 	awaitSaved(t, wasDown, now)
-	if chain, err := archiveOf(t, nil, &told, wasDown.Directory).After(t.Context(), stateOf(wasDown).History, now-3*lookBack, now); err != nil || chain.Last != now {
+	chain, err := archiveOf(t, nil, &told, wasDown.Directory).After(t.Context(), stateOf(wasDown).History, now-3*lookBack, now)
+	if err != nil || chain.Last != now {
 		t.Errorf("after a short time, it leaves a gap: %+v, %v", chain, err)
 	}
 }
