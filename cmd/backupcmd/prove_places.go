@@ -72,6 +72,7 @@ func (p *proofRun) places() (all []place, end func()) {
 
 func (p *proofRun) look(ctx context.Context, s *session.Session) snapshot.Seen {
 	seen := snapshot.Look(ctx, s)
+	p.want.CASHA256, p.want.FormerCAs = snapshot.CAFingerprint(ctx, s), snapshot.FormerCAs(ctx, s)
 	if p.notLive = seen.NotLive; p.notLive != nil {
 		p.boot.Tell("warning: the places are not compared with the running cluster: " + p.notLive.Error())
 	}

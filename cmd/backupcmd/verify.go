@@ -93,12 +93,12 @@ func (f *verifyFlags) run(c *cobra.Command, args []string) error {
 	if set.cluster != nil {
 		want.Cluster = set.cluster.Metadata.Name
 	}
-	if set.cluster != nil && !f.offline {
-		want.CASHA256, want.FormerCAs = fingerprints(c, set)
-	}
 	if f.boots.prove {
 		proof := &proofRun{c: c, set: set, want: want, offline: f.offline, boot: newest}
 		return proof.prove(f.output, f.boots.namespaces)
+	}
+	if set.cluster != nil && !f.offline {
+		want.CASHA256, want.FormerCAs = fingerprints(c, set)
 	}
 	if set.cluster != nil && !f.all {
 		set.all = set.all[:1]

@@ -14,8 +14,11 @@ import (
 	"github.com/ha-install/ha-install/provision/snapshot"
 )
 
-// answerWithin is how long a silent destination may prolong the outage.
-const answerWithin = 5 * time.Second
+// How long a silent destination may prolong the outage. A slow one gets more time if there is no other way back.
+const (
+	answerWithin     = 5 * time.Second
+	lastAnswerWithin = 20 * time.Second
+)
 
 // archive is what a run knows of the destinations and of the log of changes. It lists each location at most once.
 type archive struct {
@@ -42,6 +45,9 @@ func (rc *recovery) considerArchive(ctx context.Context, chosen Way) (err error)
 	}
 	if a.log == nil {
 		o := snapshot.LogOptions{Directory: rc.Backup.Directory, Expected: rc.backups.want, Lineage: rc.backups.lineage, AnswerWithin: answerWithin, Tell: a.note}
+		if len(rc.backups.candidates)+len(rc.facts.survivors()) == 0 {
+			o.AnswerWithin = lastAnswerWithin
+		}
 		if a.log, err = snapshot.NewLog(rc.Cluster.Metadata.Name, o); err != nil {
 			return err
 		}

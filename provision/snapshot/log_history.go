@@ -146,8 +146,8 @@ func (l *Log) oneOf(all []logHistory) (logHistory, error) {
 	if why != "" {
 		l.options.Tell(fmt.Sprintf("warning: several histories have that moment; took etcd cluster %s, because %s; %s", h.name.ClusterID(), why, l.describeAll(all)))
 	}
-	if l.options.From == "" && l.standing(h) == OtherKind {
-		l.options.Tell("warning: these masters run a trial, and that moment is production's: " + l.describe(h))
+	if l.options.From == "" && why == "" && l.standing(h) >= Elsewhere {
+		l.options.Tell("warning: that moment is " + l.options.Lineage.Describe(l.sample(h)) + ": " + l.describe(h))
 	}
 	return h, nil
 }

@@ -80,6 +80,15 @@ func TestATrialsBackupIsNotProductionsLatest(t *testing.T) {
 	}
 }
 
+func TestATrialIsToldThatAMomentIsProductions(t *testing.T) {
+	s := newShelf(t)
+	s.backUp(ourID, 10, time.Hour)
+	s.record(ourID, 11, 20, 0)
+	if got, said := s.latest(Lineage{ClusterID: otherID, Trial: true}, false); got != 20 || !strings.Contains(said, "warning: that moment is from production") {
+		t.Errorf("revision %d:\n%s", got, said)
+	}
+}
+
 func TestWhichHistoryTheMastersRanLast(t *testing.T) {
 	c := &inventory.Cluster{}
 	c.Metadata.Name = "prod"

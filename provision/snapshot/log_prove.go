@@ -140,7 +140,7 @@ func (p placeProver) awaitLog(ctx context.Context) (restorable.Span, error) {
 		if err != nil || !p.o.Log || p.o.Live == nil || span.Revision >= p.o.Live.Revision {
 			return span, err
 		}
-		isCut := slices.ContainsFunc(p.archive.Files(), func(f changelog.File) bool { return f.Follows(span.Base.Manifest) && f.Last > span.Revision })
+		_, isCut := restorable.Holdings{Files: p.archive.Files()}.FirstBeyond(span)
 		if last || isCut || p.o.Patience == 0 {
 			return span, nil
 		}
