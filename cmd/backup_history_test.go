@@ -83,7 +83,11 @@ func TestTheProofReadsTheCopy(t *testing.T) {
 	if code, _, errOut := run(t, "", "backup", "copy", file); code != 0 {
 		t.Fatal(errOut)
 	}
-	if err := os.Truncate(filepath.Join(there, "prod", filepath.Base(made), backup.SnapshotFile), 4096); err != nil {
+	sealed, _ := filepath.Glob(filepath.Join(there, "prod", filepath.Base(made), "snapshot.*.age")) // the pattern is valid
+	if len(sealed) != 1 {
+		t.Fatalf("the copy has %q", sealed)
+	}
+	if err := os.Truncate(sealed[0], 300); err != nil {
 		t.Fatal(err)
 	}
 	code, out, errOut := run(t, "", prove...)

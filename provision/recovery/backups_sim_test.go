@@ -170,3 +170,39 @@ func TestRecoverAsksADestinationOnceAndOnlyIfItMatters(t *testing.T) {
 		}
 	})
 }
+
+// Two of the three members that answer are of the old history.
+func TestTheRecoveredHistoryCountsWhileOldMastersRun(t *testing.T) {
+	t.Parallel()
+	c, dirs := clusters.Prod(), scenario.BaseDirs(t)
+	start := twoLost(t, c, dirs[0])
+	fakeclock.Run(t, func(t *testing.T) {
+		w := start.World(t, c)
+		w.Slow = true
+		logged := scenario.WithoutCA(c)
+		logged.Spec.Backup.Log = true
+		look := func(dial session.Dial) snapshot.Seen {
+			ctx := w.Begin(t.Context(), nil)
+			s := session.ConnectAsync(ctx, logged, dirs[0], dial)
+			defer s.Close()
+			return snapshot.Look(ctx, s)
+		}
+		survivor := scenario.DialOnlyMasters(w, "cp-1")
+		old := look(survivor)
+		if old.Lineage.ClusterID == 0 || old.Live != nil || old.NotLive == nil {
+			t.Errorf("without quorum: %+v", old)
+		}
+		if _, err := scenario.RecoverAll(t.Context(), w, scenario.WithoutCA(c), dirs[0], survivor, scenario.OnlyCP1Survives, nil, nil); err != nil {
+			t.Fatal(err)
+		}
+		recovered := look(survivor)
+		if recovered.Live == nil || recovered.Live.ClusterID != recovered.Lineage.ClusterID || recovered.Live.ClusterID == old.Lineage.ClusterID {
+			t.Fatalf("before %+v, after %+v", old, recovered)
+		}
+		powerOn(w, "cp-2", "cp-3")
+		split := look(w.Dial).Lineage
+		if split.ClusterID != recovered.Lineage.ClusterID || split.Standing(backup.Manifest{ClusterID: old.Lineage.ClusterID}) != snapshot.Former {
+			t.Errorf("%+v, want the cluster %s", split, recovered.Lineage.ClusterID)
+		}
+	})
+}

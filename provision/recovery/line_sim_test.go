@@ -118,7 +118,7 @@ func nothing() error { return nil }
 // moveTo turns a local backup into a scheduled one on a master, and returns its directory there.
 func (h *heavy) moveTo(master, local string) string {
 	dir := path.Join(templates.BackupDir, "prod", filepath.Base(local))
-	for _, name := range []string{backup.SnapshotFile, backup.ManifestFile} {
+	for _, name := range backup.Read(local).Manifest.Parts() {
 		content, err := os.ReadFile(filepath.Join(local, name))
 		if err != nil {
 			h.t.Fatal(err)
