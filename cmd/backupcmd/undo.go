@@ -262,6 +262,8 @@ func (u *deletionSearch) savedHistories(ctx context.Context, wanted func(backup.
 			yield(source{}, err)
 			return
 		}
+		// A trial may run at production's addresses. Only the cluster's own snapshot can show that it is one.
+		all = slices.DeleteFunc(all, func(e backup.Entry) bool { return e.Manifest.Snapshot.Trial != u.live.Manifest.Snapshot.Trial })
 		ours := ownerOf(u.cluster).Past(all)
 		for _, e := range all {
 			if e.Err != nil || !ours(e.Manifest) || !wanted(e.Manifest) || slices.Contains(u.scanned, e.Path) {
