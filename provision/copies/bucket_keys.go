@@ -33,7 +33,8 @@ func findCredentials(file string) (keys *credentials.Credentials, v credentials.
 		err = errors.New("they are not complete")
 	}
 	if err != nil {
-		err = fmt.Errorf("no credentials in %s: %w\nrun: set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, or name a file in the format of ~/.aws/credentials in credentialsFile", source, err)
+		err = fmt.Errorf("no credentials in %s: %w\nrun: set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, "+
+			"or name a file in the format of ~/.aws/credentials in credentialsFile", source, err)
 	}
 	return keys, v, source, err
 }

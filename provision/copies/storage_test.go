@@ -84,6 +84,17 @@ func TestAHangingSFTPServerHoldsNoCallerUp(t *testing.T) {
 	}
 }
 
+func TestAnSFTPServerThatNeverStartsCostsOneTimeout(t *testing.T) {
+	t.Parallel()
+	c := sftpAt(t, sshd.New(t, sshd.Options{Mute: true}), t.TempDir())
+	config, err := ServerConfig(bg, c, "")
+	must(t, err)
+	config.ConnectTimeout = 3 * time.Second
+	if _, err := OnServer(bg, c, config); !strings.Contains(fmt.Sprint(err), "has not started within 3s") {
+		t.Error(err)
+	}
+}
+
 // inRegion has the storage refuse the requests that are signed for any other region.
 func inRegion(s *s3server.Mock, region string, refuse func(http.ResponseWriter, *http.Request)) {
 	s.Intercept(func(w http.ResponseWriter, r *http.Request) bool {

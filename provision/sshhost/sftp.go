@@ -9,6 +9,7 @@ import (
 	"io/fs"
 	"os"
 	"path"
+	"time"
 
 	"github.com/pkg/sftp"
 	"golang.org/x/crypto/ssh"
@@ -195,7 +196,12 @@ func DialFiles(ctx context.Context, cfg sshconn.Config) (*sftpio.FileServer, err
 	if err != nil {
 		return nil, err
 	}
+	silent := fmt.Errorf("%s: its SFTP server has not started within %s", cfg.Name, h.cfg.ConnectTimeout)
+	late := time.AfterFunc(h.cfg.ConnectTimeout, func() { l.Shut(silent) })
 	c, err := h.sftpClient(ctx, l)
+	if !late.Stop() {
+		err = silent
+	}
 	if err != nil {
 		h.Close()
 		return nil, err

@@ -25,7 +25,8 @@ func TestAMastersCheckProvesEachDestinationUnlessItIsATrial(t *testing.T) {
 	if err := master.Check(bg); err != nil {
 		t.Fatal(err)
 	}
-	if asked := strings.Join(storage.Requests(), "\n"); !strings.Contains(asked, "PUT ") || !strings.Contains(asked, "GET ") || !strings.Contains(asked, "DELETE ") {
+	asked := strings.Join(storage.Requests(), "\n")
+	if !strings.Contains(asked, "PUT ") || !strings.Contains(asked, "GET ") || !strings.Contains(asked, "DELETE ") {
 		t.Errorf("requests:\n%s", asked)
 	}
 

@@ -91,6 +91,10 @@ func (s *Server) session(nc ssh.NewChannel) {
 }
 
 func (s *Server) serveSFTP(ch io.ReadWriteCloser) {
+	if s.opts.Mute {
+		_, _ = io.Copy(io.Discard, ch)
+		return
+	}
 	if s.opts.Room > 0 || s.opts.Rots || s.opts.ObjectStorage {
 		server := sftp.NewRequestServer(ch, s.quota.handlers())
 		_ = server.Serve()

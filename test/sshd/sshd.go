@@ -33,6 +33,7 @@ type Options struct {
 	Room  int64
 	Hangs bool // writes beyond Room hang instead of failing
 	Rots  bool // each SFTP write silently flips a bit
+	Mute  bool // the SFTP server starts, and never answers
 	// Home is where SFTP's relative paths start.
 	Home string
 	// ObjectStorage has SFTP refuse what servers in front of S3 refuse: modes, and renames of a directory or over a file.
