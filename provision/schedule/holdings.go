@@ -13,6 +13,7 @@ import (
 	"strings"
 
 	"github.com/ha-install/ha-install/provision/backup"
+	"github.com/ha-install/ha-install/provision/copies"
 	"github.com/ha-install/ha-install/provision/internal/restorable"
 )
 
@@ -47,6 +48,17 @@ func ReadMaster(ctx context.Context, master Querier, directory, cluster string) 
 		}
 	}
 	return restorable.Read(ctx, l, cluster)
+}
+
+// ReadDestination lists as much of a destination as its newest moment depends on.
+func ReadDestination(ctx context.Context, name, cluster string, open func(context.Context) (*copies.Place, error)) Listed {
+	place, err := open(ctx)
+	if err != nil {
+		return Listed{Name: name, Err: err}
+	}
+	defer place.Close()
+	held, err := restorable.ReadNewest(ctx, place, cluster)
+	return Listed{name, held, err}
 }
 
 // listing is the output of HoldingsScript, as a restorable.Place.

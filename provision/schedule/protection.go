@@ -195,7 +195,7 @@ func (s Survey) hasHad(place string) bool {
 		case !s.worksOnSubject(t):
 			return false
 		case place == OnMasters:
-			return t.Last != nil && t.Last.ClusterID == s.Cluster && !t.Last.Time.Before(t.Since.Truncate(time.Second))
+			return t.Last != nil && t.Last.ClusterID == s.Cluster && cmp.Or(t.Last.CASHA256, s.CASHA256) == s.CASHA256
 		}
 		return t.Sent != nil && slices.ContainsFunc(t.Sent.Copies, func(c Copy) bool { return c.Place == place })
 	})

@@ -23,6 +23,7 @@ import (
 type BackupRecord struct {
 	// ClusterID is etcd's cluster ID. A restored cluster has a new ID but the old records.
 	ClusterID quorum.MemberID `json:"clusterID"`
+	CASHA256  string          `json:"caSHA256,omitempty"` // earlier releases left it out
 
 	Period time.Time `json:"period"` // start of the period
 	Time   time.Time `json:"time"`   // start of the backup
@@ -46,7 +47,7 @@ type BackupRecord struct {
 func RecordOf(e backup.Entry, host string) BackupRecord {
 	m := e.Manifest
 	return BackupRecord{
-		ClusterID: m.ClusterID, Time: m.Time, Took: m.Took, Host: host, Path: e.Path, From: m.From,
+		ClusterID: m.ClusterID, CASHA256: m.CASHA256, Time: m.Time, Took: m.Took, Host: host, Path: e.Path, From: m.From,
 		Revision: m.Snapshot.Revision, Bytes: m.Snapshot.Bytes, SHA256: m.Snapshot.SHA256, Keys: m.Keys != nil,
 	}
 }

@@ -46,9 +46,9 @@ var layers = []string{
 
 	// Leaves, which know nothing of sessions.
 	"provision/internal/kubeletflags provision/status/internal/certfiles",
-	"provision/internal/ferry",
+	"provision/internal/ferry schedule",
 	"provision/internal/declared",
-	"provision/internal/spread upstream addonsource hostpkg boot copies relay preflight netpolicy clusterdns schedule versions haproxy",
+	"provision/internal/spread upstream addonsource hostpkg boot copies relay preflight netpolicy clusterdns versions haproxy",
 	"provision/objects/stored provision/internal/restorable",
 	"provision/internal/changelog firewall hostfacts linkprobe provision/internal/helm",
 	"provision/internal/steps backup hostfiles sshhost provision/internal/staticpod provision/internal/keyring",

@@ -33,10 +33,12 @@ var logIdentity, _ = age.GenerateHybridIdentity() // it fails only without rando
 type recorders struct {
 	*turns
 	stops map[string]func()
+	// faultyDestination is set by a test that damages it.
+	faultyDestination bool
 }
 
 func recordersOf(s *turns) *recorders {
-	r := &recorders{s, map[string]func(){}}
+	r := &recorders{turns: s, stops: map[string]func(){}}
 	for name, turn := range s.of {
 		turn.Config.Log = true
 		s.of[name] = turn
@@ -54,7 +56,7 @@ func (r *recorders) start(names ...string) {
 		go func() {
 			defer close(ended)
 			turn.Record(ctx, segmentInterval, func(text string) {
-				if r.t.Log(name + ": " + text); strings.Contains(text, "sftp://") {
+				if r.t.Log(name + ": " + text); strings.Contains(text, "sftp://") && !r.faultyDestination {
 					r.t.Error("the destination has no fault")
 				}
 			})

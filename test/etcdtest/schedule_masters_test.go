@@ -96,5 +96,7 @@ func (s *turns) withKeys() {
 		putFiles(s.t, turn.Root, files)
 		s.mark(name, s.ca)
 	}
-	s.configure(func(turn *autobackup.ScheduledRun) { turn.Config.Recipients = []string{logIdentity.Recipient().String()} })
+	s.configure(func(turn *autobackup.ScheduledRun) {
+		turn.Config.Recipients = []string{logIdentity.Recipient().String()}
+	})
 }

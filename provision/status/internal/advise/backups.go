@@ -16,7 +16,7 @@ func (c *diagnosis) backupCauses() (all []remedy.Cause) {
 		}
 		cause.RunOn = c.verdict.Backups.Masters[0]
 		all = append(all, cause.ShownBy(advice.New("journalctl -n 20 -u %s -u %s", templates.BackupService, templates.LogService),
-			"The masters replace what is lost within five minutes. If this lasts, their journals say why. Until then, ha-install backup create keeps you safe."))
+			"The masters replace what is lost within five minutes. If this lasts, their journals say why. Take a backup by hand until then."))
 	}
 	return all
 }

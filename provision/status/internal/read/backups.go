@@ -13,7 +13,6 @@ import (
 	"github.com/ha-install/ha-install/provision/internal/hostio"
 	"github.com/ha-install/ha-install/provision/internal/look"
 	"github.com/ha-install/ha-install/provision/internal/parallel"
-	"github.com/ha-install/ha-install/provision/internal/restorable"
 	"github.com/ha-install/ha-install/provision/schedule"
 	"github.com/ha-install/ha-install/provision/session"
 	"github.com/ha-install/ha-install/templates"
@@ -79,14 +78,9 @@ func (d *destinations) list(config templates.BackupConfig) {
 }
 
 func (d *destinations) read(to inventory.BackupCopy) schedule.Listed {
-	listed := schedule.Listed{Name: to.To}
-	place, err := copies.Open(d.ctx, to, d.session.BaseDir)
-	if err == nil {
-		defer place.Close()
-		listed.Holdings, err = restorable.ReadNewest(d.ctx, place, d.session.Cluster.Metadata.Name)
-	}
-	listed.Err = err
-	return listed
+	return schedule.ReadDestination(d.ctx, to.To, d.session.Cluster.Metadata.Name, func(ctx context.Context) (*copies.Place, error) {
+		return copies.Open(ctx, to, d.session.BaseDir)
+	})
 }
 
 // wait must follow the checks of all hosts.

@@ -121,7 +121,7 @@ func newStatus(c *inventory.Cluster, began time.Time) facts.Cluster {
 		Details: facts.Details{
 			BackupInterval: c.Spec.Backup.Every(),
 			BackupCron:     c.Spec.Backup.Cron(),
-			BackupsAsked:   c.Spec.Backup.Schedule != "",
+			BackupsAsked:   !c.Spec.Backup.ByDefault(),
 			Lifetime:       c.CertificateLifetime(),
 			Adopted:        c.IsAdopted(),
 		},
