@@ -82,7 +82,8 @@ func (p *Place) RemoveFile(ctx context.Context, file string) error {
 	return nil
 }
 
-// Probe writes, reads, lists and deletes a small file among a cluster's copies, to prove that all four work.
+// Probe writes, reads and lists a small file among a cluster's copies, to prove that all three work. It then deletes
+// the file if it may: keys that cannot delete are a defense against ransomware, and lose no backup.
 func (p *Place) Probe(ctx context.Context, cluster string) error {
 	text := []byte(rand.Text())
 	// The directory is not the cluster's own, because an SFTP server loses an empty one with its last file.
@@ -91,10 +92,10 @@ func (p *Place) Probe(ctx context.Context, cluster string) error {
 		return err
 	}
 	err := p.readProbe(ctx, file, text)
-	if errors.Is(err, errSilent) {
-		return err
+	if !errors.Is(err, errSilent) {
+		_ = p.RemoveFile(ctx, file) // status warns once a pruning fails
 	}
-	return errors.Join(err, p.RemoveFile(ctx, file))
+	return err
 }
 
 func (p *Place) readProbe(ctx context.Context, file string, want []byte) error {
