@@ -13,10 +13,12 @@ import (
 	"time"
 
 	"github.com/ha-install/ha-install/inventory"
+	"github.com/ha-install/ha-install/provision/apply"
 	"github.com/ha-install/ha-install/provision/autobackup"
 	"github.com/ha-install/ha-install/provision/failure"
 	"github.com/ha-install/ha-install/provision/phase"
 	"github.com/ha-install/ha-install/provision/recovery"
+	"github.com/ha-install/ha-install/provision/session"
 	"github.com/ha-install/ha-install/templates"
 	"github.com/ha-install/ha-install/test/clusters"
 	"github.com/ha-install/ha-install/test/fakeclock"
@@ -144,6 +146,37 @@ func TestTheNextApplyBringsBackupsAndRestartsNothing(t *testing.T) {
 			t.Errorf("another apply changed %q, error %v", changed, err)
 		}
 	})
+}
+
+func TestAPlanShowsTheDefaultAndTheProgramOnce(t *testing.T) {
+	t.Parallel()
+	c, dir := byDefault(), scenario.BaseDirs(t)[0]
+	for name, start := range map[string]*sim.State{
+		"bare hosts":        scenario.BuildState(t, c, func(*testing.T, *sim.World) {}),
+		"a running cluster": scenario.InstalledState(t, clusters.Prod(), clusters.Prod()),
+	} {
+		fakeclock.Run(t, func(t *testing.T) {
+			w := start.World(t, c)
+			ctx := w.Begin(t.Context(), nil)
+			s := session.Connect(ctx, c, dir, w.Dial)
+			defer func() { _ = s.Close() }()
+			p, err := apply.Workflow().Plan(ctx, s, nil)
+			if err != nil {
+				t.Fatal(err)
+			}
+			lines := map[string]int{}
+			for _, step := range p.Steps {
+				for _, change := range step.Changes {
+					lines[change.Name]++
+				}
+			}
+			for _, item := range []string{templates.BackupProgram, templates.BackupTimer, templates.LogService, templates.ReceiveSocket, templates.BackupService} {
+				if lines[item] != len(c.ControlPlanes()) {
+					t.Errorf("%s: %d lines name %s, want one for each master", name, lines[item], item)
+				}
+			}
+		})
+	}
 }
 
 func TestAnIdleApplyTakesHardlyLongerWithBackups(t *testing.T) {
