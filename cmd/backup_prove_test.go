@@ -20,7 +20,8 @@ func TestTheProofJudgesEachDestination(t *testing.T) {
 	section, urls := "  backup:\n    copies:\n", []string{}
 	for _, dir := range []string{full, empty} {
 		urls = append(urls, fmt.Sprintf("sftp://backup@%s:%d%s", server.Host(), server.Port(), dir))
-		section += fmt.Sprintf("      - {to: %q, ssh: {knownHosts: [%s], identityFiles: [%s], agent: false}}\n", urls[len(urls)-1], server.KnownHosts(t), server.KeyFile)
+		ssh := fmt.Sprintf("{knownHosts: [%s], identityFiles: [%s], agent: false}", server.KnownHosts(t), server.KeyFile)
+		section += fmt.Sprintf("      - {to: %q, ssh: %s}\n", urls[len(urls)-1], ssh)
 	}
 	file := writeInventory(t, func(text string) string { return strings.Replace(text, "  hosts:\n", section+"  hosts:\n", 1) })
 	recipients, identity := recipientFiles(t)
@@ -42,7 +43,8 @@ func TestTheProofJudgesEachDestination(t *testing.T) {
 	if err := json.Unmarshal([]byte(out), &result); err != nil || len(result.Proof.Places) != 2 || len(result.Proof.Problems) != 2 {
 		t.Fatalf("%v\n%s", err, out)
 	}
-	if first := result.Proof.Places[0]; first.Place != urls[0] || first.Revision != 50 || !strings.HasPrefix(first.Problem, "boot ") || !result.Backups[0].Opened {
+	first := result.Proof.Places[0]
+	if first.Place != urls[0] || first.Revision != 50 || !strings.HasPrefix(first.Problem, "boot ") || !result.Backups[0].Opened {
 		t.Error(out)
 	}
 }

@@ -23,10 +23,10 @@ master, reports their state, and chooses the way that loses the least data:
   bring-back  enough masters still have their data: start them. Nothing is lost
   survivor    rebuild etcd on the remaining masters from the most up-to-date
               member. Every write that reached that member is kept
-  backup      restore the intact backup with the highest revision, if no master
-              has data or a backup of the same cluster is more recent. It may
-              lie on this machine or on a master. With spec.backup.log, the log
-              of changes is added to it
+  backup      restore this cluster's intact backup with the highest revision, if
+              no master has data or that backup is more recent. It may lie on
+              this machine, on a master or at a destination. The log of changes
+              is added to it. A trial's backup is never taken for production
 
 recover never rebuilds a cluster that has quorum. If a restore was interrupted before
 it started the new cluster, --way bring-back abandons it and restarts what it stopped.

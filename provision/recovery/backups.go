@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/ha-install/ha-install/provision/backup"
@@ -148,9 +147,9 @@ func (rc *recovery) backupWarnings() []string {
 }
 
 // explainNoBackup adds what was left out to a refusal, which comes without a summary.
-func (rc *recovery) explainNoBackup(err error) error {
+func (rc *recovery) explainNoBackup(err error, chosen Way) error {
 	refusal, is := errors.AsType[*failure.ConflictError](err)
-	if !is || rc.facts.backup != "" || !strings.Contains(refusal.Why, noIntactBackup) {
+	if !is || rc.facts.backup != "" || !rc.facts.wouldTake(chosen, 0) {
 		return err
 	}
 	for _, other := range rc.backups.otherHistories(0) {
@@ -182,7 +181,7 @@ func (rc *recovery) chooseWay(ctx context.Context, chosen Way) (err error) {
 		rc.facts.backupRevision, rc.facts.backupCluster = rc.best.Snapshot.Revision, rc.best.ClusterID
 		rc.way, rc.why, err = rc.facts.choose(chosen)
 		if rc.way != WayBackup || rc.backups.verified != nil {
-			return rc.explainNoBackup(err)
+			return rc.explainNoBackup(err, chosen)
 		}
 		if err := rc.verifyBest(ctx); err != nil {
 			return err

@@ -69,6 +69,7 @@ func TestRecoverTakesOnlyTheClustersOwnBackup(t *testing.T) {
 	c, dirs := clusters.Prod(), scenario.BaseDirs(t)
 	start, from := scenario.BackedUpCluster(t, c, dirs[0])
 	policy := []snapdb.Object{{Key: []byte("/registry" + backup.TrialKey), Value: []byte("a policy")}}
+	elsewhere := []backup.Member{{PeerURL: "https://203.0.113.7:2380"}}
 	for says, row := range map[string]struct {
 		edit    func(*backup.Manifest)
 		objects []snapdb.Object
@@ -76,7 +77,7 @@ func TestRecoverTakesOnlyTheClustersOwnBackup(t *testing.T) {
 	}{
 		"a trial at the same addresses": {func(*backup.Manifest) {}, policy, "from a trial restore"},
 		"a trial without the mark":      {func(m *backup.Manifest) { m.Snapshot.Trial = false }, policy, "from a trial restore"},
-		"a namesake":                    {func(m *backup.Manifest) { m.Members = []backup.Member{{PeerURL: "https://203.0.113.7:2380"}} }, nil, "on other hosts"},
+		"a namesake":                    {func(m *backup.Manifest) { m.Members = elsewhere }, nil, "on other hosts"},
 	} {
 		t.Run(says, func(t *testing.T) {
 			backups := t.TempDir()

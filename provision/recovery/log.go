@@ -33,18 +33,12 @@ type archive struct {
 func (rc *recovery) considerArchive(ctx context.Context, chosen Way) (err error) {
 	spec, a := rc.Cluster.Spec.Backup, &rc.archive
 	destinations := snapshot.Destinations(rc.Session, spec.Copies)
-	survivor := rc.facts.mostAdvanced()
-	wins := func(revision int64) bool {
-		with := rc.facts
-		with.backup, with.backupRevision, with.backupCluster = "any", revision, survivor.cluster
-		way, _, _ := with.choose(chosen)
-		return way == WayBackup
-	}
-	if !spec.Log && len(destinations) == 0 || !wins(math.MaxInt64) {
+	if !spec.Log && len(destinations) == 0 || !rc.facts.wouldTake(chosen, math.MaxInt64) {
 		return nil
 	}
 	if a.log == nil {
-		o := snapshot.LogOptions{Directory: rc.Backup.Directory, Expected: rc.backups.want, Lineage: rc.backups.lineage, AnswerWithin: answerWithin, Tell: a.note}
+		o := snapshot.LogOptions{Directory: rc.Backup.Directory, Expected: rc.backups.want, Lineage: rc.backups.lineage, Tell: a.note}
+		o.AnswerWithin = answerWithin
 		if len(rc.backups.candidates)+len(rc.facts.survivors()) == 0 {
 			o.AnswerWithin = lastAnswerWithin
 		}
@@ -55,11 +49,13 @@ func (rc *recovery) considerArchive(ctx context.Context, chosen Way) (err error)
 		a.log.Add(ctx, append([]snapshot.Location{snapshot.InDirectory(o.Directory, o.Directory)}, destinations...))
 	}
 	// The masters' logs take many round trips to list, and a survivor usually has all that they have.
+	survivor := rc.facts.mostAdvanced()
 	isAhead := func(c candidate) bool {
 		return c.manifest.ClusterID == survivor.cluster && c.manifest.Snapshot.Revision > survivor.revision
 	}
-	mayLose := wins(rc.backups.lineage.Recorded) || a.log.Passes(survivor.cluster, survivor.revision) || slices.ContainsFunc(rc.backups.candidates, isAhead)
-	if spec.Log && mayLose && !a.withMasters {
+	overtaken := a.log.Passes(survivor.cluster, survivor.revision) || slices.ContainsFunc(rc.backups.candidates, isAhead)
+	needed := overtaken || rc.facts.wouldTake(chosen, rc.backups.lineage.Recorded)
+	if spec.Log && needed && !a.withMasters {
 		a.withMasters = true
 		a.log.Add(ctx, snapshot.MasterLocations(rc.Session, nil))
 	}

@@ -162,7 +162,12 @@ func (f recoverFacts) backupAhead() bool {
 	return newest.revision > 0 && f.backup != "" && newest.cluster == f.backupCluster && f.backupRevision > newest.revision
 }
 
-const noIntactBackup = "there is no intact backup"
+// wouldTake reports whether a backup of the survivors' history with that revision would be the way.
+func (f recoverFacts) wouldTake(chosen Way, revision int64) bool {
+	f.backup, f.backupRevision, f.backupCluster = "any", revision, f.mostAdvanced().cluster
+	way, _, _ := f.choose(chosen)
+	return way == WayBackup
+}
 
 // choose returns the way that loses the least data, and the reason. chosen is the
 // operator's choice, or WayNone. An impossible choice is an error.
@@ -210,7 +215,7 @@ func (f recoverFacts) choose(chosen Way) (Way, string, error) {
 	case chosen == WayBringBack && len(restartable) < majority:
 		return "", "", f.impossible(chosen, fmt.Sprintf("%d reachable masters have their data; quorum needs %d of %d", len(restartable), majority, len(f.masters)))
 	case chosen == WayBackup && f.backup == "":
-		return "", "", f.impossible(chosen, noIntactBackup)
+		return "", "", f.impossible(chosen, "there is no intact backup")
 	case chosen == WaySurvivor && len(survivors) == 0:
 		return "", "", f.impossible(chosen, "no reachable master has its data")
 	case chosen != WayNone:
@@ -224,7 +229,7 @@ func (f recoverFacts) choose(chosen Way) (Way, string, error) {
 	case f.backup != "":
 		return WayBackup, f.withDamage("no reachable master has its data"), nil
 	}
-	return "", "", f.impossible("", "no reachable master has its data, and "+noIntactBackup)
+	return "", "", f.impossible("", "no reachable master has its data, and there is no intact backup")
 }
 
 func (f recoverFacts) refuseEmptied() error {

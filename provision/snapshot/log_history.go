@@ -144,7 +144,8 @@ func (l *Log) oneOf(all []logHistory) (logHistory, error) {
 	}
 	h := left[0]
 	if why != "" {
-		l.options.Tell(fmt.Sprintf("warning: several histories have that moment; took etcd cluster %s, because %s; %s", h.name.ClusterID(), why, l.describeAll(all)))
+		took := fmt.Sprintf("took etcd cluster %s, because %s", h.name.ClusterID(), why)
+		l.options.Tell("warning: several histories have that moment; " + took + "; " + l.describeAll(all))
 	}
 	if l.options.From == "" && why == "" && l.standing(h) >= Elsewhere {
 		l.options.Tell("warning: that moment is " + l.options.Lineage.Describe(l.sample(h)) + ": " + l.describe(h))

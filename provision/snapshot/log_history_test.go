@@ -47,7 +47,8 @@ func TestOldMastersThatCameBackDoNotSpoilTheLog(t *testing.T) {
 			s.backUp(ourID, 100, 2*time.Hour)
 			s.record(ourID, 101, 120, 5*time.Second)
 			s.record(otherID, 11, 20, row.oldEnd)
-			if got, said := s.latest(row.lineage, row.onMaster); got != row.want || !strings.Contains(said, row.why) || !strings.Contains(said, "etcd cluster b2") {
+			got, said := s.latest(row.lineage, row.onMaster)
+			if got != row.want || !strings.Contains(said, row.why) || !strings.Contains(said, "etcd cluster b2") {
 				t.Errorf("revision %d, want %d and %q:\n%s", got, row.want, row.why, said)
 			}
 		})
@@ -84,7 +85,8 @@ func TestATrialIsToldThatAMomentIsProductions(t *testing.T) {
 	s := newShelf(t)
 	s.backUp(ourID, 10, time.Hour)
 	s.record(ourID, 11, 20, 0)
-	if got, said := s.latest(Lineage{ClusterID: otherID, Trial: true}, false); got != 20 || !strings.Contains(said, "warning: that moment is from production") {
+	got, said := s.latest(Lineage{ClusterID: otherID, Trial: true}, false)
+	if got != 20 || !strings.Contains(said, "warning: that moment is from production") {
 		t.Errorf("revision %d:\n%s", got, said)
 	}
 }

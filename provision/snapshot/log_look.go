@@ -27,7 +27,8 @@ func Look(ctx context.Context, s *session.Session) (seen Seen) {
 	if s.Cluster.Spec.Backup.Log {
 		seen.Live, seen.NotLive = ReadLive(ctx, s.Etcd, v)
 	}
-	configs, _ := session.Gather(ctx, s, s.Cluster.ControlPlanes(), func(ctx context.Context, _ inventory.Host, h host.Host) (c templates.BackupConfig, _ error) {
+	masters := s.Cluster.ControlPlanes()
+	configs, _ := session.Gather(ctx, s, masters, func(ctx context.Context, _ inventory.Host, h host.Host) (c templates.BackupConfig, _ error) {
 		data, err := hostio.ReadOptional(ctx, h, templates.BackupConfigPath)
 		if data == nil {
 			return c, err

@@ -238,7 +238,8 @@ func (p placeProver) lostToDamage(got backup.Manifest) error {
 		return backup.IsName(name) && name > backup.Name(got.Moment())
 	}
 	if i := slices.IndexFunc(p.invalid, isNewer); i >= 0 {
-		return fmt.Errorf("it gives only revision %d without its newer backup %s: its manifest: %w", got.Snapshot.Revision, p.invalid[i].Path, p.invalid[i].Err)
+		e := p.invalid[i]
+		return fmt.Errorf("it gives only revision %d without its newer backup %s: its manifest: %w", got.Snapshot.Revision, e.Path, e.Err)
 	}
 	return nil
 }

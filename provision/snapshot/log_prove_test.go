@@ -79,7 +79,8 @@ func (s shelf) flipBit(file string) {
 }
 
 func liveAt(revision int64) *Live {
-	return &Live{ClusterID: ourID, Revision: revision, At: time.Now(), Hash: &quorum.Hash{Revision: revision, CompactRevision: -1, Sum: snapdb.HashKV(revision)}}
+	hash := &quorum.Hash{Revision: revision, CompactRevision: -1, Sum: snapdb.HashKV(revision)}
+	return &Live{ClusterID: ourID, Revision: revision, At: time.Now(), Hash: hash}
 }
 
 // proofOf is for a cluster that runs at revision 30, and takes a backup each hour.
@@ -102,17 +103,39 @@ func TestAPlaceIsProvenAlone(t *testing.T) {
 		fails    string
 	}{
 		"a young cluster with one backup is compared with etcd": {func(place, *ProofOptions) {}, 30, "the hash that the cluster had at revision 30", ""},
-		"the replay differs from etcd":                          {func(_ place, o *ProofOptions) { o.Live.Hash.Sum++ }, 0, "", "differs from what etcd served"},
-		"a file of the log is truncated":                        {func(p place, _ *ProofOptions) { p.must(os.Truncate(p.early, 40)) }, 0, "", "its log is cut: revision 11"},
-		"the last file has a wrong bit":                         {func(p place, _ *ProofOptions) { p.flipBit(p.late) }, 0, "", "its log is cut: revision 21"},
-		"all recorders are dead":                                {func(_ place, o *ProofOptions) { o.Live = liveAt(31) }, 30, "", "its log has stopped at revision 30"},
-		"the snapshot is gone":                                  {func(p place, _ *ProofOptions) { p.must(os.Remove(p.snapshot)) }, 0, "", "no intact backup"},
-		"the snapshot has a wrong bit":                          {func(p place, _ *ProofOptions) { p.flipBit(p.snapshot) }, 0, "", "snapshot-altered"},
-		"the backup is gone":                                    {func(p place, _ *ProofOptions) { p.must(os.RemoveAll(filepath.Dir(p.snapshot))) }, 0, "", "it has no backup"},
-		"the cluster was restored since":                        {func(_ place, o *ProofOptions) { o.Live.ClusterID = otherID }, 0, "", "no backup of etcd cluster b2"},
-		"the backup is overdue":                                 {func(_ place, o *ProofOptions) { o.Schedule.Every = time.Minute }, 30, "revision 30", "one is due every 1m"},
-		"the backup has no keys":                                {func(_ place, o *ProofOptions) { o.Expected.Openers = make([]age.Identity, 1) }, 0, "", "has no keys"},
-		"the log makes up for a damaged backup":                 {func(p place, _ *ProofOptions) { p.flipBit(p.backUp(ourID, 25, time.Minute)) }, 30, "revision 30", ""},
+		"the replay differs from etcd": {func(_ place, o *ProofOptions) {
+			o.Live.Hash.Sum++
+		}, 0, "", "differs from what etcd served"},
+		"a file of the log is truncated": {func(p place, _ *ProofOptions) {
+			p.must(os.Truncate(p.early, 40))
+		}, 0, "", "its log is cut: revision 11"},
+		"the last file has a wrong bit": {func(p place, _ *ProofOptions) {
+			p.flipBit(p.late)
+		}, 0, "", "its log is cut: revision 21"},
+		"all recorders are dead": {func(_ place, o *ProofOptions) {
+			o.Live = liveAt(31)
+		}, 30, "", "its log has stopped at revision 30"},
+		"the snapshot is gone": {func(p place, _ *ProofOptions) {
+			p.must(os.Remove(p.snapshot))
+		}, 0, "", "no intact backup"},
+		"the snapshot has a wrong bit": {func(p place, _ *ProofOptions) {
+			p.flipBit(p.snapshot)
+		}, 0, "", "snapshot-altered"},
+		"the backup is gone": {func(p place, _ *ProofOptions) {
+			p.must(os.RemoveAll(filepath.Dir(p.snapshot)))
+		}, 0, "", "it has no backup"},
+		"the cluster was restored since": {func(_ place, o *ProofOptions) {
+			o.Live.ClusterID = otherID
+		}, 0, "", "no backup of etcd cluster b2"},
+		"the backup is overdue": {func(_ place, o *ProofOptions) {
+			o.Schedule.Every = time.Minute
+		}, 30, "revision 30", "one is due every 1m"},
+		"the backup has no keys": {func(_ place, o *ProofOptions) {
+			o.Expected.Openers = make([]age.Identity, 1)
+		}, 0, "", "has no keys"},
+		"the log makes up for a damaged backup": {func(p place, _ *ProofOptions) {
+			p.flipBit(p.backUp(ourID, 25, time.Minute))
+		}, 30, "revision 30", ""},
 		"without a log, nothing makes up for it": {func(p place, o *ProofOptions) {
 			p.flipBit(p.backUp(ourID, 25, time.Minute))
 			o.Log = false
@@ -153,7 +176,8 @@ func TestWithoutTheClusterAProofSaysWhatItCannotKnow(t *testing.T) {
 	o.Live = nil
 	s.backUp(ourID, 10, time.Hour)
 	s.record(ourID, 11, 20, 40*time.Minute)
-	if proof, err := ProvePlace(t.Context(), "prod", []Location{s.location()}, o); proof.Backup.Path == "" || !strings.Contains(fmt.Sprint(err), "has stopped") {
+	proof, err := ProvePlace(t.Context(), "prod", []Location{s.location()}, o)
+	if proof.Backup.Path == "" || !strings.Contains(fmt.Sprint(err), "has stopped") {
 		t.Errorf("an old log: %q, %v", proof.Backup.Path, err)
 	}
 	s.record(ourID, 21, 30, 0)
