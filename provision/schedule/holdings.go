@@ -47,7 +47,7 @@ func ReadMaster(ctx context.Context, master Querier, directory, cluster string) 
 			return restorable.Holdings{}, fmt.Errorf("its list of backups has the line %.80q: %w", line, err)
 		}
 	}
-	return restorable.Read(ctx, l, cluster)
+	return restorable.ReadNewest(ctx, l, cluster)
 }
 
 // ReadDestination lists as much of a destination as its newest moment depends on.

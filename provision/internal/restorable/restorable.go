@@ -30,17 +30,8 @@ type Place interface {
 	Backups(ctx context.Context, cluster string) ([]backup.Entry, error)
 }
 
-// Read lists what a place has of a cluster.
-func Read(ctx context.Context, at Place, cluster string) (h Holdings, err error) {
-	if h.Backups, err = at.Backups(ctx, cluster); err != nil {
-		return Holdings{}, err
-	}
-	h.Files, err = changelog.List(ctx, at, cluster)
-	return h, err
-}
-
-// ReadNewest is Read with only the log after each history's newest backup. That is enough to find the newest moment, and
-// takes few requests however old the log is.
+// ReadNewest lists a cluster's backups at a place, and the log after each history's newest one. That is enough to find
+// the newest moment, and takes few requests however old the log is.
 func ReadNewest(ctx context.Context, at Place, cluster string) (h Holdings, err error) {
 	if h.Backups, err = at.Backups(ctx, cluster); err != nil {
 		return Holdings{}, err
@@ -94,12 +85,11 @@ func (all Spans) Of(h changelog.History) Spans {
 	return slices.DeleteFunc(slices.Clone(all), func(s Span) bool { return s.History() != h })
 }
 
-// Newest returns the span that reaches the highest revision. Revisions compare only within one history.
+// Newest returns the span of the newest backup. The log leads at least as far from that one as from any older. Revisions
+// do not decide, because a cluster that is installed again with its CAs and addresses repeats them.
 func (all Spans) Newest() (newest Span, found bool) {
-	for _, s := range all {
-		if !found || s.Revision > newest.Revision {
-			newest, found = s, true
-		}
+	if len(all) == 0 {
+		return Span{}, false
 	}
-	return newest, found
+	return all[0], true
 }
