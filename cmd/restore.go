@@ -19,7 +19,8 @@ import (
 
 const restoreHelp = `restore rolls the cluster back to a backup. It works on the same masters, or on new
 hosts if all masters in the inventory are bare. Every write since the backup is lost.
-restore shows how much that is, and asks for the cluster's name. To bring back only a
+restore shows how much that is, and asks for the cluster's name. While etcd has quorum, it
+counts by kind and namespace the objects that return, change and go. To bring back only a
 namespace, use "ha-install restore objects".
 
 On the same masters, before it stops anything, restore:
@@ -88,7 +89,7 @@ func newRestore() *cobra.Command {
 		if err != nil {
 			return err
 		}
-		o := restore.Options{Again: again}
+		o := restore.Options{Again: again, PlanOnly: flags.planOnly}
 		if o.Backup, o.Expected, err = flags.backup(c, cluster, base); err != nil {
 			return err
 		}

@@ -9,6 +9,7 @@ import (
 	"github.com/ha-install/ha-install/provision/backup"
 	"github.com/ha-install/ha-install/provision/hostfiles"
 	"github.com/ha-install/ha-install/provision/internal/diskspace"
+	"github.com/ha-install/ha-install/provision/internal/ferry"
 	"github.com/ha-install/ha-install/provision/internal/onmasters"
 	"github.com/ha-install/ha-install/provision/quorum"
 	"github.com/ha-install/ha-install/provision/session"
@@ -42,6 +43,14 @@ func (s Source) Records(wanted func(key string) bool) (map[string][]byte, error)
 	records := maps.Clone(s.onMaster.Records)
 	maps.DeleteFunc(records, func(key string, _ []byte) bool { return !wanted(key) })
 	return records, nil
+}
+
+// Revisions returns the revision of the last write to each key of the snapshot. One on a master is read there.
+func (s Source) Revisions(ctx context.Context, hosts *session.Session) (map[string]int64, error) {
+	if s.onMaster == nil {
+		return backup.Revisions(ctx, s.File)
+	}
+	return ferry.Revisions(ctx, hosts.On(s.onMaster.Host), s.onMaster.Snapshot(), s.Size)
 }
 
 // KeysFile returns the path of the backup's encrypted keys on this machine.

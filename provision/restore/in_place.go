@@ -20,6 +20,7 @@ import (
 	"github.com/ha-install/ha-install/provision/phase"
 	"github.com/ha-install/ha-install/provision/podnetwork"
 	"github.com/ha-install/ha-install/provision/quorum"
+	"github.com/ha-install/ha-install/provision/restore/internal/rollback"
 	"github.com/ha-install/ha-install/provision/session"
 	"github.com/ha-install/ha-install/provision/snapshot"
 	"github.com/ha-install/ha-install/provision/state"
@@ -45,7 +46,8 @@ type InPlace struct {
 	Repaired        []string                     // masters that get a missing program back first
 	BeforeStop      func(*InPlace) []phase.Stage // stages to run before anything stops; may be nil
 
-	sourceOnMaster bool // a master has the snapshot, so this machine need not send it
+	sourceOnMaster bool                   // a master has the snapshot, so this machine need not send it
+	objects        *session.ObjectChanges // only in a plan
 
 	unlisted     unlisted.Nodes // before the restore
 	nodesUnknown bool           // no API server could list them
@@ -185,6 +187,9 @@ func (r *InPlace) summary() string {
 		fmt.Fprintf(&b, "\nresumes  the run that %s started at %s", r.Note.By, r.Note.Began.Format(time.DateTime+"Z"))
 	}
 	fmt.Fprintf(&b, "\nlost     %s", r.Note.Loss)
+	if r.objects != nil {
+		b.WriteString("\n" + rollback.Text(*r.objects))
+	}
 	fmt.Fprintf(&b, "\nkept     the current data, beside the new data on each master")
 	var safetyBytes int64
 	if !r.Resumed && snapshot.Possible(r.etcdBefore) {

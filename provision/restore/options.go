@@ -20,6 +20,8 @@ type Options struct {
 	Openers []age.Identity
 	// Again repeats the restore of a backup that is already restored.
 	Again bool
+	// PlanOnly means that no run follows the plan, so the plan may take its time although the API is down.
+	PlanOnly bool
 	// Backup says where the current data is backed up first.
 	Backup snapshot.Options
 }

@@ -46,7 +46,11 @@ func Workflow(o Options) session.Workflow {
 			r.sourceOnMaster = r.Planning() && r.isOnAMaster(ctx) // only the summary asks
 			return nil
 		}
-		return session.Job{Hosts: r.Session, Begin: begin, Stages: r.Stages, Inputs: r.PlanInputs, Summary: r.summary}, nil
+		objects := func(ctx context.Context) *session.ObjectChanges {
+			r.objects = r.compareObjects(ctx)
+			return r.objects
+		}
+		return session.Job{Hosts: r.Session, Begin: begin, Stages: r.Stages, Inputs: r.PlanInputs, Summary: r.summary, Objects: objects}, nil
 	}}
 }
 

@@ -41,6 +41,8 @@ type Plan struct {
 	Inputs map[string]string `json:"inputs"`
 	// Digest is the SHA-256 of all of the above.
 	Digest string `json:"digest"`
+	// Objects is set by a restore on the same masters. The digest leaves it out, because every write changes it.
+	Objects *ObjectChanges `json:"objects,omitempty"`
 }
 
 // newPlan walks the stages of a workflow without changing anything. more returns the inputs
@@ -89,7 +91,7 @@ func (p Plan) whyLeftOut() map[string]error {
 }
 
 func (p Plan) digest() (string, error) {
-	p.Digest = ""
+	p.Digest, p.Objects = "", nil
 	return fingerprintOf(p)
 }
 

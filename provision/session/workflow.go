@@ -70,6 +70,8 @@ type Job struct {
 	// Summary describes a repair and the data it loses. A plan shows it instead of
 	// evaluating gates, which a broken cluster would fail.
 	Summary func() string
+	// Objects compares the cluster's objects with those that the job restores. Only a plan calls it, before Summary.
+	Objects func(context.Context) *ObjectChanges
 }
 
 // Run takes the lock, waits for the steps of an interrupted run, and runs the workflow.
@@ -192,6 +194,10 @@ func (w Workflow) planWith(ctx context.Context, s *Session, planner phase.Planne
 	if err != nil {
 		return Plan{}, err
 	}
+	var objects *ObjectChanges
+	if job.Objects != nil {
+		objects = job.Objects(ctx)
+	}
 	if job.Summary != nil {
 		tell(job.Summary())
 		planner = phase.Planner{SkipGates: true, Patient: true}
@@ -205,7 +211,9 @@ func (w Workflow) planWith(ctx context.Context, s *Session, planner phase.Planne
 	}
 	stages = append(stages, view.admission.finalPreview...)
 	planner.Dropouts = view
-	return newPlan(ctx, cmp.Or(job.Hosts, view).Cluster, job.Inputs, planner, stages)
+	p, err := newPlan(ctx, cmp.Or(job.Hosts, view).Cluster, job.Inputs, planner, stages)
+	p.Objects = objects
+	return p, err
 }
 
 // decide returns the job's steps if the gatekeeper admits it.

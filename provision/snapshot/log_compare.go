@@ -85,15 +85,7 @@ func (l *Log) compareWithLive(ctx context.Context, base *logBase, live *Live) (s
 }
 
 func (live *Live) compareKeys(ctx context.Context, e backup.Entry) error {
-	keys := map[string]int64{}
-	err := backup.Changes(ctx, filepath.Join(e.Path, backup.SnapshotFile), func(c backup.Change) error {
-		if c.Deleted {
-			delete(keys, c.Key)
-		} else if c.Key != "" { // a restore lifts the revisions with a record that has no key
-			keys[c.Key] = c.Revision
-		}
-		return nil
-	})
+	keys, err := backup.Revisions(ctx, filepath.Join(e.Path, backup.SnapshotFile))
 	if err == nil && !maps.Equal(keys, live.Keys) {
 		return fmt.Errorf("%w: its %d keys or their revisions are not those of etcd's %d", backup.ErrHashDiffers, len(keys), len(live.Keys))
 	}

@@ -38,7 +38,7 @@ var layers = []string{
 	"addons balancer provision/internal/rehearse",
 	"node cordon provision/internal/spare",
 	"gate provision/internal/repoint provision/internal/daemons provision/internal/safeguard",
-	"endpoint inputs provision/internal/fetch",
+	"endpoint inputs provision/restore/internal/rollback provision/internal/fetch",
 	"provision/inputs/internal/kuberouter",
 	"session",
 	"provision/internal/gatekeeper provision/internal/handedit",

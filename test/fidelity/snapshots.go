@@ -5,6 +5,7 @@ import (
 	"compress/gzip"
 	"context"
 	"crypto/sha256"
+	"encoding/base64"
 	"fmt"
 	"io"
 	"strconv"
@@ -19,7 +20,7 @@ func snapshotFiles() Claim {
 	return Claim{
 		"a master saves and reads a snapshot, lists it, and continues a file that it receives",
 		[]string{"sh ... snapshot-survey", "sh ... snapshot-inspect", "sh ... snapshot-progress", "sh ... ha-install-holdings"}, saveAndReceive,
-		"saved true, whole true, draft true, committed done, held true, sent done, idle 0, part 0 then 2, " +
+		"saved true, whole true, keys listed true, draft true, committed done, held true, sent done, idle 0, part 0 then 2, " +
 			"wrong sum exit 43, accepted done text, linked done text, removed false",
 	}
 }
@@ -61,7 +62,9 @@ func saveAndReceive(ctx context.Context, s *Scene) string {
 		found[key] = value
 	}
 	whole := found["database"] == found["trailer"] && found["revision"] != "" && found["member"] != ""
-	all := fmt.Sprintf("saved %t, whole %t, draft %t, committed %s", size == found["size"], whole, listed(), ends("commit", draft, store+"/"+name))
+	all := fmt.Sprintf("saved %t, whole %t", size == found["size"], whole)
+	all += fmt.Sprintf(", keys listed %t", listsKeys(ask(snapshot.InspectScript, "snapshot-inspect", draft+"/snapshot.db", "revisions")))
+	all += fmt.Sprintf(", draft %t, committed %s", listed(), ends("commit", draft, store+"/"+name))
 	held := ask(schedule.HoldingsScript, "ha-install-holdings", store)
 	all += fmt.Sprintf(", held %t", strings.Contains(held, "file "+size+" "+name+"/snapshot.db\n"))
 	_, err := do(nil, io.Discard, "send", store+"/"+name+"/snapshot.db", "4096")
@@ -78,4 +81,14 @@ func saveAndReceive(ctx context.Context, s *Scene) string {
 	all += fmt.Sprintf(", linked %s %s", ends("link", file, file+"2", sum), s.read(ctx, file+"2"))
 	ends("remove", store+"/"+name, file, file+"2")
 	return all + fmt.Sprintf(", removed %t", listed())
+}
+
+// listsKeys reports whether the text begins with a compressed list of keys that reaches its last line.
+func listsKeys(text string) bool {
+	packed, err := gzip.NewReader(base64.NewDecoder(base64.StdEncoding, strings.NewReader(text[:strings.LastIndex(text, "\n")+1])))
+	if err != nil {
+		return false
+	}
+	list, err := io.ReadAll(packed)
+	return err == nil && bytes.HasSuffix(list, []byte("\nend\n"))
 }

@@ -256,6 +256,9 @@ func (h *Host) InspectSnapshot(args []string) ([]byte, error) {
 	if !h.hasPerl() {
 		return nil, h.failure([]string{"inspect"}, 127, "perl: not found")
 	}
+	if args[1] == "revisions" {
+		return h.listRevisions(f.Content)
+	}
 	out := fmt.Appendf(nil, "size %d\ntrailer %x\nfile %s\ndatabase %x\n", len(f.Content), f.Content[end:], f.sum(), sha256.Sum256(f.Content[:end]))
 	file := filepath.Join(h.w.t.TempDir(), "db")
 	if err := os.WriteFile(file, f.Content, 0o600); err != nil {

@@ -2,6 +2,7 @@
 # It is Perl so that it runs beside the data, on a master that lacks our program.
 # With the argument "records", it also prints what a restore compares with the cluster, in hex: the
 # keys of the Nodes, of kubeadm's ConfigMap and of a trial's policy, and a sample of the Secrets as they are stored.
+# With the argument "revisions", it prints only each key in hex, after the revision of its last write.
 use strict;
 use warnings;
 
@@ -88,6 +89,7 @@ sub fields {
 
 my (%meta, @members, %encrypted_with, %secrets);
 my ($records, $last) = (0, '');
+my %written;
 each_in('meta', sub { $meta{ $_[0] } = $_[1] });
 damaged('it has no valid consistent_index') if length($meta{consistent_index} // '') != 8;
 each_in('members', sub { $_[0] =~ /^[0-9a-f]{1,16}\z/ ? push @members, $_[0] : damaged('its member list is invalid') });
@@ -98,6 +100,7 @@ each_in('key', sub {
 	my ($key_at, $key_size, $value_at, $value_size) = $_[3] ? () : fields($_[1]);
 	damaged('the record of revision ' . unpack('Q>', $revision) . ' cannot be read') if !defined $key_at;
 	my $key = substr $_[1], $key_at, $key_size;
+	$written{$key} = $deleted ? 0 : unpack 'Q>', $revision if $wanted eq 'revisions' && $key ne '';
 	if ($deleted) {
 		delete $encrypted_with{$key};
 		delete $secrets{$key};
@@ -109,6 +112,11 @@ each_in('key', sub {
 });
 each_in($_, sub { }) for sort keys %buckets;
 damaged('it holds no keys') if !$records;
+if ($wanted eq 'revisions') {
+	print "$written{$_} ", unpack('H*', $_), "\n" for sort grep { $written{$_} } keys %written;
+	print "end\n";
+	exit;
+}
 
 my %names = map { $_ => 1 } grep { $_ ne '' } values %encrypted_with;
 print 'revision ', unpack('Q>', $last), "\nrecords $records\nkeys ", scalar keys %encrypted_with, "\n";

@@ -3,6 +3,10 @@
 # The variable "contents" holds that program.
 set -eu
 file=$1 records=$2
+if [ "$records" = revisions ]; then # no sums, and compressed
+	perl -e "${contents:?}" "$file" revisions | gzip | base64
+	exit
+fi
 [ -f "$file" ] || { echo "size 0"; exit; }
 sum_of() { if command -v openssl >/dev/null; then openssl dgst -sha256 -r; else sha256sum; fi | cut -c 1-64; }
 echo "size $(stat -c %s -- "$file")"
