@@ -37,15 +37,28 @@ help: ## Show the targets
 go: # Install Go if it is missing
 	@./test/go.sh "$(HA_INSTALL_CACHE)"
 
-build: go ## Build bin/ha-install
+# The masters run the program for their timers. A build for another platform shares nothing with ours, and takes minutes.
+ARCHES ?= amd64 arm64
+BUILD_FOR_MASTERS = for arch in $(1); do [ "$$(go env GOOS)/$$(go env GOARCH)" = linux/$$arch ] || \
+	GOOS=linux GOARCH=$$arch $(LESS_GC) ./test/heartbeat.sh "compiling the program for $$arch masters" \
+	go build -ldflags '$(LDFLAGS)' -o bin/ha-install-linux-$$arch ./cmd/ha-install || exit; done
+
+.PHONY: program lab-program
+build: program ## Build bin/ha-install, and beside it the programs for the masters; ARCHES="amd64 arm64"
+	@$(call BUILD_FOR_MASTERS,$(ARCHES))
+
+program: go ## Build only bin/ha-install
 	$(LESS_GC) ./test/heartbeat.sh "compiling the program" go build -ldflags '$(LDFLAGS)' -o bin/ha-install ./cmd/ha-install
 
+lab-program: program # The lab's masters have this machine's architecture, so on Linux they run bin/ha-install
+	@$(call BUILD_FOR_MASTERS,$$(go env GOARCH))
+
 .PHONY: smoke cross release sign image test-release upstream conformance-upstream patches
-smoke: build ## Run the program on this machine, without any host
+smoke: program ## Run the program on this machine, without any host
 	bin/ha-install version
 	bin/ha-install init --shape three | bin/ha-install validate -
 
-# A build for another platform shares nothing with ours, and takes minutes. test-release links them all.
+# This only checks types, because cross builds take minutes. test-release links them all.
 cross: go ## Type-check the program for every platform of a release
 	$(LESS_GC) go run -ldflags=-s ./test/typecheck ./cmd/ha-install linux/amd64 linux/arm64 darwin/amd64 darwin/arm64
 
@@ -160,7 +173,7 @@ browser: go # Compile the driver now, not during a timed test
 
 # Run nothing else at the same time: busy cores delay the hosts, and the suite
 # asserts that no write fails.
-e2e: build browser lab-up ## The quick suite in containers: an install, a lost master, replace, recover and upgrade
+e2e: lab-program browser lab-up ## The quick suite in containers: an install, a lost master, replace, recover and upgrade
 	@./test/suite.sh -timeout 45m ./test/e2e -run TestCluster
 
 # See test/e2e/suites_test.go. Each suite starts from any state of the lab, and may take an hour.
@@ -193,7 +206,7 @@ SOFTWARE_arm64 := -arm64
 SOFTWARE_conformance := -conformance
 SOFTWARE_settings := -tested 3 -k8s next
 
-e2e-long: build browser lab-up tenants ## Every long suite in turn; SUITES="upgrades tenants" selects some
+e2e-long: lab-program browser lab-up tenants ## Every long suite in turn; SUITES="upgrades tenants" selects some
 	@$(MAKE) --no-print-directory -k -j1 $(addprefix suite-,$(SUITES))
 
 MINUTES ?= 120
@@ -211,7 +224,7 @@ emulator:
 	@./test/deps.sh machines
 
 .PHONY: newcomer
-newcomer: deps build emulator ## The lab and one master inside an emulated Debian 13, with cgroup v2 and AppArmor
+newcomer: deps lab-program emulator ## The lab and one master inside an emulated Debian 13, with cgroup v2 and AppArmor
 	bundle=$$(go run ./test/software -distribution trixie) && $(LAB) newcomer "$$bundle"
 
 suite-lab:
@@ -225,10 +238,10 @@ suite-%:
 	go run ./test/software $(SOFTWARE_$*)
 	@$(if $(FOCUS),,$(RECORD) run $*) ./test/suite.sh -timeout 60m ./test/e2e -suite $* -focus '$(or $(FOCUS),.)' $(if $(filter core,$*),,-run TestCluster)
 
-conformance: build lab-up ## Kubernetes' conformance suite on a new cluster; FOCUS=REGEXP selects tests
+conformance: lab-program lab-up ## Kubernetes' conformance suite on a new cluster; FOCUS=REGEXP selects tests
 	@$(MAKE) --no-print-directory suite-conformance
 
-demo: lab-deps build ## Bare hosts to a verified cluster, and a look around
+demo: lab-deps lab-program ## Bare hosts to a verified cluster, and a look around
 	@if bin/ha-install versions; then \
 		HA_INSTALL_LAB_SOFTWARE=upstream $(LAB) up && ./test/demo.sh; \
 	else \
@@ -237,21 +250,21 @@ demo: lab-deps build ## Bare hosts to a verified cluster, and a look around
 		wait $$! && [ $$compiled = 0 ] && go run ./test/software ./test/demo.sh; \
 	fi
 
-upstream: lab-deps build ## An install, a drill, an upgrade and a restore, with upstream's own software; needs internet
+upstream: lab-deps lab-program ## An install, a drill, an upgrade and a restore, with upstream's own software; needs internet
 	./test/upstream.sh
 
-conformance-upstream: lab-deps build ## The conformance suite, with upstream's own software and test images; needs internet
+conformance-upstream: lab-deps lab-program ## The conformance suite, with upstream's own software and test images; needs internet
 	bin/ha-install versions
 	go run ./test/software -conformance
 	HA_INSTALL_LAB_SOFTWARE=upstream ./test/suite.sh -timeout 3h ./test/e2e -suite conformance -focus '$(or $(FOCUS),.)' -run TestCluster
 
-patches: build ## Write the releases of Kubernetes and of Go that are newer than ours to bin/patches.md; needs internet
+patches: program ## Write the releases of Kubernetes and of Go that are newer than ours to bin/patches.md; needs internet
 	@./test/deps.sh patches
 	set -o pipefail; bin/ha-install versions -o json | \
 		jq -r '.upstream[] | select(.newest and .newest != .tested) | "- [ ] Kubernetes \(.newest); tested is \(.tested // "no release of that minor")"' | tee bin/patches.md
 	set -o pipefail; ./test/go-patch.sh | tee -a bin/patches.md
 
-bench: build lab-up ## Side by side with kubeadm by hand, in one run
+bench: lab-program lab-up ## Side by side with kubeadm by hand, in one run
 	go run ./test/software -tested 3
 	go run ./test/bench
 

@@ -26,7 +26,8 @@ import (
 
 const bundleCreateHelp = `create downloads Kubernetes and all that it needs, checks sums and signatures, and
 writes one file for a site without internet access. Name that file in
-spec.software.bundle. An interrupted download resumes.
+spec.software.bundle. An interrupted download resumes. The bundle also holds this release
+of ha-install for Linux, with which the masters take their scheduled backups.
 
 With --inventory, the bundle also holds its system packages, and the manifests, charts
 and images of its addons.
@@ -156,6 +157,9 @@ func (f *bundleCreateFlags) create(c *cobra.Command, _ []string) error {
 	}
 	b, err := fetchFor(c, fetcher, request, site)
 	if err != nil {
+		return err
+	}
+	if err := addPrograms(c, b); err != nil {
 		return err
 	}
 	if _, err := b.Save(c.Context(), file); err != nil {

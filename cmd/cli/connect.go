@@ -32,6 +32,7 @@ func ConnectPastLost(c *cobra.Command, cluster *inventory.Cluster, base string, 
 	}
 	s := session.Connect(c.Context(), cluster, base, reportSlowDials(c.ErrOrStderr(), dial))
 	s.Log = c.ErrOrStderr()
+	s.Operation.Version = c.Root().Version // a plan, too, takes only this release from a bundle
 	return s
 }
 

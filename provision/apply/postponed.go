@@ -22,7 +22,7 @@ type unavailable struct {
 // change. With the last applied one, the run is a repair, which must work from whatever machine is at hand.
 func readOptional(ctx context.Context, k *node.Kit) (u unavailable, err error) {
 	k.Addons, u.addons = inputs.Addons(ctx, k.Session)
-	u.timers = autobackup.CheckTimers(ctx, k.Session)
+	u.lacks, u.timers = autobackup.CheckTimers(ctx, k.Session)
 	first := cmp.Or(u.addons, u.timers)
 	if first == nil {
 		return u, nil

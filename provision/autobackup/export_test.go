@@ -3,6 +3,4 @@ package autobackup
 // For the simulator tests, which cannot be in this package.
 var (
 	CopyCredentials = copyCredentials
-	WhyUnfit        = whyUnfit
-	FindProgram     = findProgram
 )

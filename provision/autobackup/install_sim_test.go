@@ -2,11 +2,8 @@ package autobackup_test
 
 import (
 	"context"
-	"debug/elf"
 	"errors"
 	"fmt"
-	"os"
-	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
@@ -192,44 +189,4 @@ func TestSchedulePlanAndRefusals(t *testing.T) {
 			}
 		}
 	})
-}
-
-func TestOnlyAProgramThatRunsAnywhereIsSent(t *testing.T) {
-	t.Parallel()
-	dir := t.TempDir()
-	linked := append(scenario.ELFHeader(), make([]byte, 56)...)
-	linked[32], linked[56], linked[64] = 64, 1, 3 // one program header: PT_INTERP
-	for name, row := range map[string]struct {
-		content []byte
-		why     string
-	}{
-		"good":   {scenario.ELFHeader(), ""},
-		"script": {[]byte("#!/bin/sh\n"), "not a Linux executable"},
-		"linked": {linked, "dynamically linked"},
-	} {
-		file := filepath.Join(dir, name)
-		if err := os.WriteFile(file, row.content, 0o755); err != nil {
-			t.Fatal(err)
-		}
-		why, err := autobackup.WhyUnfit(file, "amd64")
-		if err != nil || (why == "") != (row.why == "") || !strings.Contains(why, row.why) {
-			t.Errorf("%s: %q, %v, want %q", name, why, err, row.why)
-		}
-	}
-}
-
-func TestMastersOfAnotherArchitectureGetTheirOwnProgram(t *testing.T) {
-	dir := t.TempDir()
-	t.Setenv(autobackup.EnvPrograms, dir)
-	file, arm := filepath.Join(dir, "ha-install-linux-arm64"), scenario.ELFHeader()
-	if _, err := autobackup.FindProgram("arm64"); !strings.Contains(fmt.Sprint(err), "not built for arm64") || !strings.Contains(err.Error(), file) {
-		t.Errorf("without one: %v", err)
-	}
-	arm[18] = byte(elf.EM_AARCH64)
-	if err := os.WriteFile(file, arm, 0o755); err != nil {
-		t.Fatal(err)
-	}
-	if found, err := autobackup.FindProgram("arm64"); err != nil || !strings.Contains(fmt.Sprint(found), file) {
-		t.Errorf("with one: %v, %v", found, err)
-	}
 }

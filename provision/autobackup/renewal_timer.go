@@ -7,7 +7,6 @@ import (
 	"strings"
 
 	"github.com/ha-install/ha-install/inventory"
-	"github.com/ha-install/ha-install/provision/failure"
 	"github.com/ha-install/ha-install/provision/host"
 	"github.com/ha-install/ha-install/provision/internal/declared"
 	"github.com/ha-install/ha-install/provision/node"
@@ -19,21 +18,26 @@ import (
 // renewalProgram is program, with an error that speaks of the timer's work.
 func renewalProgram(ctx context.Context, s *session.Session, ih inventory.Host) (host.File, error) {
 	f, err := program(ctx, s, ih)
-	unfit, is := errors.AsType[*failure.ConflictError](err)
-	if !is {
-		return f, err
+	if missing, is := errors.AsType[*MissingProgramError](err); is {
+		return f, neededForRenewal(s.Cluster, *missing)
 	}
+	return f, err
+}
+
+// neededForRenewal names all the work that needs the program, because each would refuse in turn.
+func neededForRenewal(c *inventory.Cluster, missing MissingProgramError) error {
 	var work, undo []string
-	if s.Cluster.Spec.Certificates.AutoRenew {
+	if c.Spec.Backup.Schedule != "" {
+		work, undo = append(work, missing.work), append(undo, missing.instead)
+	}
+	if c.Spec.Certificates.AutoRenew {
 		work, undo = append(work, "renew their certificates"), append(undo, "set spec.certificates.autoRenew to false")
 	}
-	if s.Cluster.Spec.Etcd.DefragmentWindow != "" {
+	if c.Spec.Etcd.DefragmentWindow != "" {
 		work, undo = append(work, "defragment etcd"), append(undo, "remove spec.etcd.defragmentWindow")
 	}
-	return f, &failure.ConflictError{
-		What: "the masters need this program to " + strings.Join(work, " and to ") + ", and cannot run it", Why: unfit.Why,
-		Run: unfit.Run + "; or " + strings.Join(undo, ", and "),
-	}
+	missing.work, missing.instead = strings.Join(work, " and to "), strings.Join(undo, ", and ")
+	return &missing
 }
 
 func renewalTimerJobs(c *inventory.Cluster) string {

@@ -27,7 +27,7 @@ var (
 	distributionPattern = regexp.MustCompile(`^([a-z0-9._-]+( [a-z0-9._-]+)?)?$`)
 
 	architectures = []string{"amd64", "arm64"}
-	kinds         = []Kind{KindBinary, KindCNIPlugin, KindImage, KindPackage, KindSBOM, KindAddon, KindAddonImage}
+	kinds         = []Kind{KindBinary, KindCNIPlugin, KindImage, KindPackage, KindSBOM, KindAddon, KindAddonImage, KindProgram}
 	roles         = []inventory.Role{inventory.RoleControlPlane, inventory.RoleWorker, inventory.RoleLoadBalancer}
 )
 
@@ -122,7 +122,7 @@ func (i Item) problems() []string {
 	if !slices.Contains(kinds, i.Kind) {
 		bad("kind %q: want one of %q", i.Kind, kinds)
 	}
-	if len(i.Roles)+len(i.NeededBy) == 0 && i.Kind != KindSBOM && i.Kind != KindAddon {
+	if len(i.Roles)+len(i.NeededBy) == 0 && i.Kind != KindSBOM && i.Kind != KindAddon && i.Kind != KindProgram {
 		bad("no roles")
 	}
 	for n, role := range i.Roles {

@@ -114,7 +114,7 @@ func measure(ctx context.Context, p parts, fast bool) error {
 	b := &bench{lab: l, binary: program(l), dir: filepath.Join(l.Dir, "bench")}
 	b.result = result{at: time.Now(), machine: machine(), version: lab.DefaultVersion, masters: named(l, "control-plane"), unplugged: p.unplug}
 	if _, err := os.Stat(b.binary); err != nil {
-		return fmt.Errorf("%w; `make build` makes it", err)
+		return fmt.Errorf("%w; `make program` makes it", err)
 	}
 	if err := os.MkdirAll(b.dir, 0o700); err != nil {
 		return err
@@ -191,7 +191,7 @@ func (b *bench) clusters(ctx context.Context, rounds int) error {
 	return b.pairs(ctx, rounds)
 }
 
-// program is the one that `make build` made, or the one that HA_INSTALL_BIN names.
+// program is the one that `make program` made, or the one that HA_INSTALL_BIN names.
 func program(l *lab.Lab) string {
 	if named := os.Getenv("HA_INSTALL_BIN"); named != "" {
 		return named

@@ -58,7 +58,7 @@ func TestMain(m *testing.M) {
 }
 
 // setUp finds the program and starts the lab. HA_INSTALL_BIN overrides the program
-// that `make build` made.
+// that `make program` made.
 func setUp(ctx context.Context) error {
 	var err error
 	if theLab, err = lab.Open(); err != nil {
@@ -76,7 +76,7 @@ func setUp(ctx context.Context) error {
 		binary = filepath.Join(theLab.Root, "bin", "ha-install")
 	}
 	if _, err := os.Stat(binary); err != nil {
-		return fmt.Errorf("%w; `make build` makes it", err)
+		return fmt.Errorf("%w; `make program` makes it", err)
 	}
 	if _, err := os.Stat(theLab.Bundle(lab.DefaultVersion)); err != nil && !lab.FromUpstream() { // the demo writes none
 		return fmt.Errorf("%w; `make lab-up` makes it", err)

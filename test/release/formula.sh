@@ -34,7 +34,7 @@ system darwin on_macos
 system linux on_linux
 cat <<'END'
   def install
-    prefix.install "bin", "share"
+    prefix.install "bin", "libexec", "share"
   end
 
   test do

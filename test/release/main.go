@@ -20,7 +20,11 @@ const (
 	outputDir = "bin/release"
 )
 
-var allPlatforms = []string{"linux/amd64", "linux/arm64", "darwin/amd64", "darwin/arm64"}
+var (
+	// masterPlatforms are in every artefact, because the masters run the program for their timers.
+	masterPlatforms = []string{"linux/amd64", "linux/arm64"}
+	allPlatforms    = append(slices.Clone(masterPlatforms), "darwin/amd64", "darwin/arm64")
+)
 
 func main() {
 	log.SetFlags(0)
@@ -39,6 +43,9 @@ type release struct {
 func (r release) prefix() string { return filepath.Join(r.work, "prefix") }
 
 func (r release) binary() string { return filepath.Join(r.prefix(), "bin/ha-install") }
+
+// compiled is a platform's program, before it is laid out.
+func (r release) compiled(platform string) string { return filepath.Join(r.work, "compiled", platform) }
 
 // output becomes outputDir when it is complete.
 func (r release) output() string { return filepath.Join(r.work, "output") }
@@ -62,9 +69,15 @@ func makeRelease(asked []string) error {
 	if err := r.writeShared(); err != nil {
 		return err
 	}
+	for _, platform := range slices.Compact(slices.Sorted(slices.Values(slices.Concat(platforms, masterPlatforms)))) {
+		log.Printf("compiling %s for %s", r.version, platform)
+		if err := r.compile(platform); err != nil {
+			return fmt.Errorf("%s: compile: %w", platform, err)
+		}
+	}
 	for _, platform := range platforms {
-		log.Printf("building %s for %s", r.version, platform)
-		if err := r.build(platform); err != nil {
+		log.Printf("packing %s for %s", r.version, platform)
+		if err := r.pack(platform); err != nil {
 			return fmt.Errorf("%s: %w", platform, err)
 		}
 	}
@@ -99,14 +112,36 @@ func (r release) writeShared() error {
 	return r.goCommand("run", "./test/release/share", r.prefix()+"/share", r.version).Run()
 }
 
-// build writes one platform's artefacts.
-func (r release) build(platform string) error {
+func (r release) compile(platform string) error {
 	system, arch, _ := strings.Cut(platform, "/")
 	ldflags := fmt.Sprintf("-s -w -X %[1]s/cmd.Version=%[2]s -X %[1]s/cmd.commit=%[3]s", module, r.version, r.commit)
-	compile := r.goCommand("build", "-ldflags", ldflags, "-o", r.binary(), "./cmd/ha-install")
+	compile := r.goCommand("build", "-ldflags", ldflags, "-o", r.compiled(platform), "./cmd/ha-install")
 	compile.Env = append(compile.Env, "GOOS="+system, "GOARCH="+arch)
-	if err := compile.Run(); err != nil {
-		return fmt.Errorf("compile: %w", err)
+	return compile.Run()
+}
+
+// layOut puts a platform's program into the prefix, and the masters' others where autobackup.FindProgram looks.
+func (r release) layOut(platform string) error {
+	bin, others := filepath.Dir(r.binary()), filepath.Join(r.prefix(), "libexec/ha-install")
+	if err := errors.Join(os.RemoveAll(bin), os.RemoveAll(others), os.MkdirAll(bin, 0o755), os.MkdirAll(others, 0o755)); err != nil {
+		return err
+	}
+	for _, other := range masterPlatforms {
+		if other == platform {
+			continue
+		}
+		if err := os.Link(r.compiled(other), filepath.Join(others, "ha-install-"+strings.ReplaceAll(other, "/", "-"))); err != nil {
+			return err
+		}
+	}
+	return os.Link(r.compiled(platform), r.binary())
+}
+
+// pack writes one platform's artefacts.
+func (r release) pack(platform string) error {
+	system, arch, _ := strings.Cut(platform, "/")
+	if err := r.layOut(platform); err != nil {
+		return err
 	}
 	files, err := listFiles(r.prefix())
 	if err != nil {

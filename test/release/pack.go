@@ -27,7 +27,7 @@ func listFiles(dir string) (names []string, err error) {
 
 // modeOf goes by the name, because the mode on disk depends on the umask.
 func modeOf(name string) int64 {
-	if strings.HasPrefix(name, "bin/") {
+	if strings.HasPrefix(name, "bin/") || strings.HasPrefix(name, "libexec/") {
 		return 0o755
 	}
 	return 0o644
@@ -74,6 +74,7 @@ disable_globbing: true
 rpm: {buildhost: localhost}
 contents:
 - {dst: /usr/share/doc/ha-install, type: dir, file_info: {mode: 0755}}
+- {dst: /usr/libexec/ha-install, type: dir, file_info: {mode: 0755}}
 `
 
 // writePackage writes a .deb or an .rpm, by the target's extension.

@@ -42,6 +42,7 @@ func TestRelease(t *testing.T) {
 				contains(t, sh(t, out, `cat "$1.cdx.json"`, base),
 					sh(t, root, "sha256sum usr/bin/ha-install")[:64], "pkg:golang/k8s.io/kubernetes@v1.", "pkg:golang/stdlib@1.")
 				checkPages(t, root)
+				checkMastersPrograms(t, root+"/usr/bin/ha-install")
 				if system == "darwin" {
 					checkMachO(t, root+"/usr/bin/ha-install", arch)
 					return

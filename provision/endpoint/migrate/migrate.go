@@ -38,6 +38,7 @@ const proofCleanup = 30 * time.Second
 type move struct {
 	*node.Kit
 	Options
+	lacks  autobackup.Lacks
 	change *state.EndpointChange // nil if the cluster has the inventory's endpoint, and no other
 	begins bool                  // no earlier run has recorded a change
 	both   *inventory.Cluster    // the inventory with both endpoints
@@ -54,7 +55,8 @@ func Workflow(o Options) session.Workflow {
 			return session.Job{}, err
 		}
 		m := &move{Kit: k, Options: o}
-		return session.Job{Begin: m.survey, Safe: m.idle, Stages: m.stages, Inputs: k.PlanInputs}, autobackup.CheckTimers(ctx, s)
+		m.lacks, err = autobackup.CheckTimers(ctx, s)
+		return session.Job{Begin: m.survey, Safe: m.idle, Stages: m.stages, Inputs: k.PlanInputs}, err
 	}}
 }
 
@@ -69,6 +71,7 @@ func (m *move) stages() []phase.Stage {
 		return m.begin()
 	case !m.Finish && len(m.kubeconfigs) > 0: // nodes that were not listed during the change, or have an older disk
 		return apply.Stages(m.Kit, apply.Hooks{
+			Lacks:           m.lacks,
 			BeforeBalancers: []phase.Stage{m.certificates(kubeadm.EndpointNames(m.Cluster), nil)},
 			BeforeJoin:      append(m.moveNodes(), phase.InParallel(m.Cluster.ControlPlanes(), m.documents)),
 		})
@@ -79,6 +82,7 @@ func (m *move) stages() []phase.Stage {
 func (m *move) begin() []phase.Stage {
 	names := slices.Concat(kubeadm.EndpointNames(m.both), kubeadm.EndpointNames(m.both.Former()))
 	return append([]phase.Stage{phase.One(rehearse.Phase(m.Session, m.work()))}, apply.Stages(m.Kit, apply.Hooks{
+		Lacks: m.lacks,
 		BeforeBalancers: []phase.Stage{
 			m.record("record", m.change.Stage),
 			m.certificates(names, nil),
@@ -111,6 +115,7 @@ func (m *move) finish() []phase.Stage {
 		first, behind = append(first, m.certificates(kubeadm.EndpointNames(m.Cluster), nil)), m.moveNodes()
 	}
 	return apply.Stages(m.Kit, apply.Hooks{
+		Lacks:        m.lacks,
 		EndsEndpoint: both,
 		BeforeBalancers: slices.Concat(first, m.restarts, []phase.Stage{
 			balancer.RetireFormer(m.Session, m.both),

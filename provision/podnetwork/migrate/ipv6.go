@@ -35,7 +35,7 @@ type addition struct {
 // stages are an apply, which turns forwarding on, opens the firewalls, gives flannel its new
 // configuration, and at last proves both families.
 func (a *addition) stages() []phase.Stage {
-	hooks := apply.Hooks{AddsIPv6: true, Last: []phase.Stage{phase.One(a.finish())}}
+	hooks := apply.Hooks{AddsIPv6: true, Lacks: a.lacks, Last: []phase.Stage{phase.One(a.finish())}}
 	if a.stage == "" {
 		hooks.AfterMarking = []phase.Stage{phase.One(a.probeIPv6())}
 		hooks.BeforeJoin = append(slices.Clone(a.masters), phase.One(a.storeNetworks()))

@@ -37,6 +37,7 @@ type Options struct {
 type move struct {
 	*node.Kit
 	Options
+	lacks   autobackup.Lacks
 	drainer *cordon.Drainer
 	running podnetwork.Running
 	// flannelRuns is false once its DaemonSet is deleted. There is no way back from then on.
@@ -58,7 +59,8 @@ func Workflow(o Options) session.Workflow {
 			return session.Job{}, err
 		}
 		m := &move{Kit: k, Options: o, drainer: &cordon.Drainer{Session: s, Owner: verb, Options: o.Drain, Workloads: o.Workloads}}
-		return session.Job{Begin: m.survey, Stages: m.stages, Inputs: k.PlanInputs}, autobackup.CheckTimers(ctx, s)
+		m.lacks, err = autobackup.CheckTimers(ctx, s)
+		return session.Job{Begin: m.survey, Stages: m.stages, Inputs: k.PlanInputs}, err
 	}}
 }
 
@@ -81,6 +83,7 @@ func (m *move) stages() []phase.Stage {
 // toCilium is an apply, which brings the images, opens the firewalls, and at last gives Cilium its own values.
 func (m *move) toCilium() []phase.Stage {
 	return append([]phase.Stage{phase.One(m.rehearse())}, apply.Stages(m.Kit, apply.Hooks{
+		Lacks:        m.lacks,
 		MovesNetwork: true,
 		AfterMarking: m.ifNodesAreDue(m.probeTunnel()),
 		BeforeJoin: slices.Concat(
