@@ -27,9 +27,8 @@ type Backup struct {
 	// Whether the masters record every change between the scheduled backups, and send that log to the
 	// destinations in copies. With it, restore --at goes back to any moment. Default: true.
 	Log bool `json:"log,omitempty"`
-	// Public keys of age (age1...). Every backup holds the cluster's CAs and the key for Secrets,
-	// encrypted for these recipients. A restore to new hosts needs those keys. Default: backups hold no
-	// keys.
+	// Further public keys of age (age1...) that open every backup. The cluster's own identity, which apply
+	// makes, always does. Default: only that identity.
 	Recipients []string `json:"recipients,omitempty"`
 	// The destinations to which each backup is copied. The masters get the credentials, and upload their
 	// backups themselves. Unless schedule is written, they get only the credentials that an entry names.
@@ -139,7 +138,7 @@ func (v *validator) recipients(keys []string) {
 		}
 	}
 	if len(slices.Compact(kinds)) > 1 {
-		v.warn("spec.backup.recipients", "every backup will fail, because age cannot mix post-quantum keys (age1pq1...) with classic ones",
-			"list one kind only; age-keygen -pq=false makes a classic key")
+		v.warn("spec.backup.recipients", "one of these keys is classic, so the post-quantum ones (age1pq1...) do not protect the backups from a quantum computer",
+			"each key opens the backups; list only post-quantum keys if you need that protection")
 	}
 }

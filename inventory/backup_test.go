@@ -20,7 +20,7 @@ func TestBackup(t *testing.T) {
 	for _, r := range []row{
 		{name: "a post-quantum recipient", with: with("schedule: 6h, recipients: [" + postQuantum + "]")},
 		{name: "recipients of both kinds", with: with("recipients: [" + aRecipient + ", " + postQuantum + "]"),
-			want: "f:26:12: warning: spec.backup.recipients: every backup will fail, because age cannot mix post-quantum keys (age1pq1...) with classic ones; list one kind only; age-keygen -pq=false makes a classic key"},
+			want: "f:26:12: warning: spec.backup.recipients: one of these keys is classic, so the post-quantum ones (age1pq1...) do not protect the backups from a quantum computer; each key opens the backups; list only post-quantum keys if you need that protection"},
 		{name: "a schedule", with: with("schedule: 6h, recipients: [" + aRecipient + "]")},
 		{name: "a schedule without recipients", with: with("schedule: 6h")},
 		{name: "recipients alone", with: with("recipients: [" + aRecipient + "]")},

@@ -5,6 +5,7 @@ import (
 
 	"github.com/ha-install/ha-install/inventory"
 	"github.com/ha-install/ha-install/inventory/usertext"
+	"github.com/ha-install/ha-install/provision/backup"
 	"github.com/ha-install/ha-install/provision/copies"
 	"github.com/ha-install/ha-install/provision/session"
 )
@@ -34,14 +35,11 @@ func CopyWarnings(s *session.Session) []inventory.Issue {
 	return append(f.absent, f.wrong...)
 }
 
-// sampleRecipient is the public key in our examples, and in age's own manual.
-const sampleRecipient = "age1ql3z7hjy54pw3hyww5ayyfg7zqgvc7w3j2elw8zmrj2kg5sfn9aqmcac8p"
-
 func sampleRecipients(c *inventory.Cluster) (warnings []inventory.Issue) {
 	for i, r := range c.Spec.Backup.Recipients {
-		if r == sampleRecipient {
-			issue := c.Issue(fmt.Sprintf("spec.backup.recipients[%d]", i), "this is the example's key, so you cannot decrypt the keys in your backups",
-				"write the public key that `age-keygen -o key.txt` prints")
+		if r == backup.ExampleRecipient {
+			issue := c.Issue(fmt.Sprintf("spec.backup.recipients[%d]", i), "this is the example's key, so nothing is encrypted for it",
+				"remove it, or write your own public key; the cluster's identity opens its backups either way")
 			issue.Warning = true
 			warnings = append(warnings, issue)
 		}
