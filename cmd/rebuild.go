@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 
+	"filippo.io/age"
 	"github.com/spf13/cobra"
 
 	"github.com/ha-install/ha-install/cmd/approval"
@@ -49,7 +50,13 @@ func (f *rebuildFlags) backup(c *cobra.Command, cluster *inventory.Cluster, base
 		return o, want, err
 	}
 	o.Directory, o.LeaveOnMasters = backupcmd.BackupDirectory(base, f.backups), f.leave
+	o.Copies.To = cluster.Spec.Backup.Copies
 	want.Openers, err = backupcmd.Openers(c, cluster, base, f.identity, f.encryption.PassphraseFile)
+	for i, opener := range want.Openers { // the passphrase may be only for the backup of the current state
+		if _, isPassphrase := opener.(*age.ScryptIdentity); isPassphrase {
+			want.Openers[i] = backup.Optional{Identity: opener}
+		}
+	}
 	return o, want, err
 }
 

@@ -3,6 +3,7 @@ package cmd
 import (
 	"errors"
 	"fmt"
+	"os"
 	"strings"
 	"sync"
 
@@ -13,6 +14,7 @@ import (
 	"github.com/ha-install/ha-install/cmd/exitcode"
 	"github.com/ha-install/ha-install/cmd/progress"
 	"github.com/ha-install/ha-install/inventory"
+	"github.com/ha-install/ha-install/provision/backup"
 	"github.com/ha-install/ha-install/provision/restore"
 	"github.com/ha-install/ha-install/provision/session"
 )
@@ -93,7 +95,9 @@ func newRestore() *cobra.Command {
 		if o.Backup, o.Expected, err = flags.backup(c, cluster, base); err != nil {
 			return err
 		}
-		o.Openers = o.Expected.Openers
+		if o.Openers, err = backupcmd.Openers(c, cluster, base, flags.identity, flags.encryption.PassphraseFile); err != nil {
+			return err
+		}
 		if at.Given() {
 			defer at.Close()
 			source := backupcmd.MomentSource{Cluster: cluster, Base: base, Directory: o.Backup.Directory, From: from, Expected: o.Expected, Keep: !flags.planOnly}
@@ -122,9 +126,11 @@ func nameSource(c *cobra.Command, cluster *inventory.Cluster, base, from string,
 		}
 		return r.Path, nil
 	})
-	if strings.HasPrefix(from, "masters://") && !trial {
+	_, missing := os.Stat(o.From)
+	elsewhere := missing != nil && backup.IsName(from) && len(cluster.Spec.Backup.Copies) > 0 // a master or a destination may have it
+	if (strings.HasPrefix(from, "masters://") || elsewhere) && !trial {
 		o.Fetch = fetch
-	} else if strings.Contains(from, "://") {
+	} else if strings.Contains(from, "://") || elsewhere {
 		o.From, err = fetch()
 	}
 	if err != nil || !trial {

@@ -78,8 +78,13 @@ func TestBackupTable(t *testing.T) {
 		{Path: "/b/prod/2026-11-22T04-05-06Z", Cluster: "prod", Time: at, Age: units.Seconds(24 * time.Hour), Bytes: 33_000_000, Revision: 17000, Keys: 800, Verified: at},
 		{Path: "/b/prod/2026-10-01T04-05-06Z", Err: "it was changed after it was written"},
 	}
+	found := []FoundRow{
+		{BackupRow: rows[0], Places: []PlaceRow{{Place: thisMachine}, {Place: "cp-1"}, {Place: "s3://bucket", Damage: "snapshot.db is missing"}}},
+		{BackupRow: rows[1], Places: []PlaceRow{{Place: "cp-2", BeforeChange: true}}},
+		{BackupRow: rows[2], Places: []PlaceRow{{Place: thisMachine, Damage: rows[2].Err}}},
+	}
 	var out bytes.Buffer
-	if err := renderBackups(&out, "/b/prod", rows); err != nil {
+	if err := renderBackups(&out, "/b/prod", found); err != nil {
 		t.Fatal(err)
 	}
 	text := strings.ReplaceAll(out.String(), at.Local().Format(time.DateTime), "2026-11-23 04:05:06") // wherever this is run

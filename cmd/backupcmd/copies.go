@@ -28,14 +28,14 @@ and --copy-to:
   masters:///dir              a directory on every control plane node, over the
                               existing SSH connections
 
+What goes to SFTP or S3 is sealed for the cluster's identity and the recipients.
 Each copy is verified by reading it back. A failed copy is reported at the end,
 with exit code 18 and the command to retry. The local backup is kept.`
 
 // CopyFlags extend or disable the inventory's copy locations.
 type CopyFlags struct {
-	to         []string
-	none       bool
-	listCopies bool
+	to   []string
+	none bool
 }
 
 // add adds the flags of a verb that uses all copy locations by default.
@@ -74,6 +74,13 @@ func connectForCopies(ctx context.Context, cluster *inventory.Cluster, base stri
 	}
 	s := session.ConnectAsync(ctx, cluster, base, cli.Dial(ctx))
 	return s, func() { s.Close() }
+}
+
+// connectToMasters dials no other host. The caller closes the session.
+func connectToMasters(ctx context.Context, cluster *inventory.Cluster, base string) *session.Session {
+	masters := *cluster
+	masters.Spec.Hosts = cluster.ControlPlanes()
+	return session.ConnectAsync(ctx, &masters, base, cli.Dial(ctx))
 }
 
 func newBackupCopy() *cobra.Command {
@@ -121,22 +128,26 @@ location that lacks it. It reads existing copies and compares them with the back
 		if o.Seal, err = encryption.Seal(f.cluster); err != nil {
 			return err
 		}
-		s := session.ConnectAsync(c.Context(), f.cluster, f.base, cli.Dial(c.Context())) // the masters have the identity
-		defer s.Close()
-		if o, err = o.SealedFor(c.Context(), s, e.Manifest, func(text string) { fmt.Fprintln(c.ErrOrStderr(), text) }); err != nil {
-			return err
-		}
-		made, err := snapshot.CopyBackup(c.Context(), s, e.Path, o, func(made snapshot.CopyResult) {
-			if output != "json" && made.Err == "" {
-				fmt.Fprintln(c.OutOrStdout(), made)
-			}
-		})
-		if output == "json" {
-			err = errors.Join(format.WriteJSON(c.OutOrStdout(), CopyOutput{Backup: e.Path, Copies: made}), err)
-		}
-		return err
+		return sendCopies(c, f, e, o, output)
 	}
 	return c
+}
+
+func sendCopies(c *cobra.Command, f backupSet, e backup.Entry, o snapshot.CopyOptions, output string) (err error) {
+	s := connectToMasters(c.Context(), f.cluster, f.base) // they have the identity
+	defer s.Close()
+	if o, err = o.SealedFor(c.Context(), s, e.Manifest, func(text string) { fmt.Fprintln(c.ErrOrStderr(), text) }); err != nil {
+		return err
+	}
+	made, err := snapshot.CopyBackup(c.Context(), s, e.Path, o, func(made snapshot.CopyResult) {
+		if output != "json" && made.Err == "" {
+			fmt.Fprintln(c.OutOrStdout(), made)
+		}
+	})
+	if output == "json" {
+		err = errors.Join(format.WriteJSON(c.OutOrStdout(), CopyOutput{Backup: e.Path, Copies: made}), err)
+	}
+	return err
 }
 
 func verifyToCopy(c *cobra.Command, e backup.Entry, cluster *inventory.Cluster) error {

@@ -22,9 +22,11 @@ member fails meanwhile, create tries another. It then verifies the snapshot:
 Without quorum, create uses the most up-to-date member that answers. It labels
 such a backup, because the last acknowledged writes may be missing.
 
-The CA set and the encryption-at-rest key are encrypted with age, for
-spec.backup.recipients or for the recipients or passphrase given by flags. If
-there are none, create omits the keys and warns you.
+The CA set and the encryption-at-rest key are encrypted with age for the cluster's
+identity, and for spec.backup.recipients or the recipients given by flags. This machine
+keeps a copy of that identity in your configuration directory, or in the directory that
+$HA_INSTALL_IDENTITIES names. If the cluster has no identity yet, create makes one here.
+With --passphrase-file, only that passphrase opens the backup.
 
 create takes no lock. It leaves nothing on the hosts except requested copies. If it
 is killed, the same command within 15 minutes continues the transfer.
@@ -44,7 +46,7 @@ func newBackupCreate() *cobra.Command {
 		Use:   "create INVENTORY",
 		Short: "Take a backup; no host is changed",
 		Long:  createHelp,
-		Example: `  ha-install backup create --recipients-file admins.txt inventory.yaml
+		Example: `  ha-install backup create inventory.yaml
   ha-install backup create --passphrase-file ~/.backup-passphrase --directory /srv/backups inventory.yaml
   ha-install backup create --recipients-file admins.txt --copy-to sftp://backup@nas/srv/backups inventory.yaml`,
 	})

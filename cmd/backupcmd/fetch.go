@@ -22,9 +22,10 @@ func newBackupFetch() *cobra.Command {
 		Use:   "fetch INVENTORY NAME|URL",
 		Short: "Download a copy of a backup and verify it",
 		Long: `fetch downloads a copy by its URL (LOCATION/CLUSTER/NAME) or by its name. For a
-name, it tries each location in spec.backup.copies and --copy-to in turn. The copy
-appears in the backup directory only after it passes all checks of "backup verify".
-If it is damaged, fetch tries the next location.
+name, it tries each location in spec.backup.copies and --copy-to in turn, and then the
+masters. The copy appears in the backup directory only after it passes all checks of
+"backup verify". If it is damaged, fetch tries the next location. A sealed copy is opened
+with the cluster's identity, which fetch finds on this machine or on a master.
 
 "restore --from URL" fetches the same way.`,
 		Example: `  ha-install backup fetch inventory.yaml 2026-11-23T04-26-01Z
@@ -38,13 +39,16 @@ If it is damaged, fetch tries the next location.
 	c.Flags().StringVar(&identity, "identity", "", "decrypt and check the keys with the age identities (AGE-SECRET-KEY-1...) in this file")
 	c.Flags().StringVar(&phrase, "passphrase-file", "", "decrypt and check the keys with the passphrase in the first line of this file")
 	c.RunE = func(c *cobra.Command, args []string) error {
+		openers, err := namedOpeners(identity, phrase)
+		if err != nil {
+			return err
+		}
 		cluster, base, err := cli.Load(c, args[0])
 		if err != nil {
 			return err
 		}
-		openers, err := openersToCheck(c, cluster, base, identity, phrase)
-		if err != nil {
-			return err
+		if identity == "" {
+			openers = append(openers, foundOpener(c.Context(), cluster, base))
 		}
 		r, err := copyTo.Fetch(c, cluster, base, args[1], BackupDirectory(base, directory), backup.Expected{Openers: openers})
 		if err != nil {
@@ -66,13 +70,19 @@ func (f *CopyFlags) Fetch(c *cobra.Command, cluster *inventory.Cluster, base, fr
 	if err != nil {
 		return backup.Report{}, err
 	}
-	if strings.Contains(from, "://") {
+	isURL := strings.Contains(from, "://")
+	if isURL {
 		if o.To, from, err = parseCopyURL(o.To, from, cluster.Metadata.Name); err != nil {
 			return backup.Report{}, &exitcode.UsageError{Err: err}
 		}
 	}
 	if !backup.IsName(from) {
 		return backup.Report{}, &exitcode.UsageError{Err: fmt.Errorf("invalid backup name %s: expected a name such as 2026-11-23T04-26-01Z", from)}
+	}
+	if !isURL {
+		s := connectToMasters(c.Context(), cluster, base)
+		defer s.Close()
+		return snapshot.FetchNamed(c.Context(), s, o, from, directory, want)
 	}
 	s, end := connectForCopies(c.Context(), cluster, base, o)
 	defer end()

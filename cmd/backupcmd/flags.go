@@ -45,15 +45,15 @@ type EncryptionFlags struct {
 
 // Add adds the flags to c.
 func (f *EncryptionFlags) Add(c *cobra.Command) {
-	c.Flags().StringArrayVar(&f.recipients, "recipient", nil, "encrypt the keys for this age recipient (age1...) instead of spec.backup.recipients; repeatable")
-	c.Flags().StringVar(&f.recipientsFile, "recipients-file", "", "encrypt the keys for the age recipients in this file, one per line")
-	c.Flags().StringVar(&f.PassphraseFile, "passphrase-file", "", "encrypt the keys with the passphrase in the first line of this file")
+	c.Flags().StringArrayVar(&f.recipients, "recipient", nil, "also encrypt the keys for this age recipient (age1...), instead of spec.backup.recipients; repeatable")
+	c.Flags().StringVar(&f.recipientsFile, "recipients-file", "", "also encrypt the keys for the age recipients in this file, one per line")
+	c.Flags().StringVar(&f.PassphraseFile, "passphrase-file", "", "encrypt the keys only with the passphrase in the first line of this file")
 	c.MarkFlagsMutuallyExclusive("passphrase-file", "recipient")
 	c.MarkFlagsMutuallyExclusive("passphrase-file", "recipients-file")
 }
 
 // Seal resolves the flags without contacting a host. It defaults to the inventory's
-// recipients.
+// recipients. The backup adds the cluster's identity.
 func (f *EncryptionFlags) Seal(cluster *inventory.Cluster) (backup.Seal, error) {
 	recipients := f.recipients
 	if len(recipients) == 0 && f.recipientsFile == "" && f.PassphraseFile == "" {
@@ -94,6 +94,7 @@ func (f *SnapshotFlags) AddLocal(c *cobra.Command) {
 // Options resolves the flags without contacting a host.
 func (f *SnapshotFlags) Options(cluster *inventory.Cluster, base string) (o snapshot.Options, err error) {
 	o.Directory, o.LeaveOnMasters = BackupDirectory(base, f.directory), f.leave
+	o.Copies.To = cluster.Spec.Backup.Copies
 	o.Seal, err = f.encryption.Seal(cluster)
 	return o, err
 }

@@ -12,9 +12,27 @@ import (
 
 // ListOutput is the output of `backup list -o json`.
 type ListOutput struct {
-	Backups   []BackupRow   `json:"backups"`
-	Copies    []LocationRow `json:"copies,omitzero"` // nil unless copies were requested
+	All       []FoundRow    `json:"all"`                 // wherever they lie
+	NotListed []string      `json:"notListed,omitempty"` // why a master or a destination is missing from All
+	Backups   []BackupRow   `json:"backups"`             // those in Directory
+	Copies    []LocationRow `json:"copies,omitzero"`     // nil unless copies were requested
 	Directory string        `json:"directory"`
+}
+
+// FoundRow is one backup with all its places. Its own fields are those of the first intact one.
+type FoundRow struct {
+	BackupRow
+	Places []PlaceRow `json:"places"`
+
+	name, digest string
+}
+
+// PlaceRow is where one copy of a backup lies.
+type PlaceRow struct {
+	Place        string `json:"place"` // "this machine", a master's name, or a destination
+	From         string `json:"from"`  // for restore --from
+	BeforeChange bool   `json:"beforeChange,omitempty"`
+	Damage       string `json:"damage,omitempty"`
 }
 
 // VerifyOutput is the output of `backup verify -o json`.
@@ -54,9 +72,10 @@ type BackupRow struct {
 	Keys     int64         `json:"keys"`
 	Quorum   bool          `json:"quorum"`
 	// Secrets is true if the backup includes the CA set and the encryption key.
-	Secrets  bool      `json:"secrets"`
-	Verified time.Time `json:"verified,omitzero"`
-	Err      string    `json:"error,omitempty"` // why the manifest is invalid
+	Secrets    bool      `json:"secrets"`
+	Verified   time.Time `json:"verified,omitzero"`
+	Err        string    `json:"error,omitempty"`      // why the manifest is invalid
+	Incomplete string    `json:"incomplete,omitempty"` // which file is missing, or has the wrong size
 	// EncryptedWith names the keys that the backup's Secrets need. Older releases did not record them.
 	// It is a pointer, so that rows stay comparable.
 	EncryptedWith *[]string `json:"encryptedWith,omitempty"`

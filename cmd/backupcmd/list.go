@@ -1,6 +1,7 @@
 package backupcmd
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"io"
@@ -16,52 +17,79 @@ import (
 	"github.com/ha-install/ha-install/cmd/exitcode"
 	"github.com/ha-install/ha-install/cmd/format"
 	"github.com/ha-install/ha-install/provision/backup"
-	"github.com/ha-install/ha-install/provision/snapshot"
 	"github.com/ha-install/ha-install/provision/units"
 )
 
+const listHelp = `list shows all backups of the inventory's cluster, newest first: on this machine, on the
+masters, and at each location in spec.backup.copies. Given a directory, it shows those in it.
+
+  ENTRIES    how many keys etcd had
+  KEYS       whether it holds the cluster's keys, which a restore to new hosts needs
+  VERIFIED   when it last passed all checks on this machine
+  NEEDS KEY  the keys that have encrypted its Secrets
+  HISTORY    etcd's cluster ID, which changes with each restore and recovery
+  WHERE      its places; DAMAGED marks one where a file is missing or has the wrong size
+
+A master or a location that does not answer is only a warning. --offline makes no connection.
+--copies and --copy-to add a table for each location, and exit with 18 if one cannot be listed.`
+
 func newBackupList() *cobra.Command {
-	var output, directory string
-	var copyTo CopyFlags
+	var f listFlags
 	c := inventoryOrBackups(&cobra.Command{
 		Use:   "list INVENTORY|DIRECTORY",
-		Short: "List the backups on this machine, and their copies elsewhere",
-		Long: `list shows the backups of the inventory's cluster, or those in a directory, newest
-first. VERIFIED is when the backup last passed all checks, in "backup create" or
-"backup verify". NEEDS KEY names the keys that have encrypted its Secrets.
-HISTORY is etcd's cluster ID, which changes with each restore and recovery. It tells a
-restored cluster's backups from those of the one that it came from.
-
-With --copies or --copy-to it also lists the copies at those locations and at
-spec.backup.copies. Otherwise it makes no connection.`,
+		Short: "List all backups: on this machine, on the masters, and at the destinations",
+		Long:  listHelp,
 		Example: `  ha-install backup list inventory.yaml
-  ha-install backup list --copies inventory.yaml
+  ha-install backup list --offline inventory.yaml
   ha-install backup list -o json /srv/backups`,
 	})
-	cli.OutputFlag(c, &output, "text", "json")
-	directoryFlag(c, &directory)
-	copyTo.addTo(c)
-	c.Flags().BoolVar(&copyTo.listCopies, "copies", false, "also list the copies at each copy location")
-	c.RunE = func(c *cobra.Command, args []string) error {
-		f, err := findBackups(c, args[0], directory)
-		if err != nil {
-			return err
-		}
-		kept, err := copyTo.list(c, f)
-		if err != nil {
-			return err
-		}
-		rows := make([]BackupRow, 0, len(f.all))
-		for _, e := range f.all {
-			rows = append(rows, rowOf(e, time.Now()))
-		}
-		if output == "json" {
-			all := ListOutput{Directory: f.directory, Backups: rows, Copies: kept}
-			return errors.Join(format.WriteJSON(c.OutOrStdout(), all), listErrors(kept))
-		}
-		return errors.Join(renderBackups(c.OutOrStdout(), f.directory, rows), renderLocations(c.OutOrStdout(), kept), listErrors(kept))
-	}
+	cli.OutputFlag(c, &f.output, "text", "json")
+	directoryFlag(c, &f.directory)
+	f.copyTo.addTo(c)
+	c.Flags().BoolVar(&f.byLocation, "copies", false, "also list each copy location by itself, and fail if one does not answer")
+	c.Flags().BoolVar(&f.offline, "offline", false, "list only the backups on this machine")
+	c.RunE = f.run
 	return c
+}
+
+type listFlags struct {
+	output, directory   string
+	copyTo              CopyFlags
+	byLocation, offline bool
+}
+
+func (f *listFlags) run(c *cobra.Command, args []string) error {
+	set, err := findBackups(c, args[0], f.directory)
+	if err != nil {
+		return err
+	}
+	list := ListOutput{Directory: set.directory, All: []FoundRow{}, Backups: []BackupRow{}}
+	for _, e := range set.all {
+		list.Backups = append(list.Backups, rowOf(e, time.Now()))
+		list.add(e, PlaceRow{Place: thisMachine, From: e.Path})
+	}
+	f.byLocation = f.byLocation || len(f.copyTo.to) > 0
+	if set.cluster == nil && f.byLocation {
+		return &exitcode.UsageError{Err: errors.New("--copies and --copy-to require an inventory, not a directory")}
+	}
+	if f.offline && f.byLocation {
+		return &exitcode.UsageError{Err: errors.New("--offline makes no connection, so it cannot list the locations of --copies or --copy-to")}
+	}
+	where := set.directory
+	if set.cluster != nil && !f.offline {
+		if err := f.addElsewhere(c.Context(), set, &list); err != nil {
+			return err
+		}
+		where += ", and none was found on a master or at a destination"
+	}
+	for _, why := range list.NotListed {
+		fmt.Fprintln(c.ErrOrStderr(), "warning: the list may lack backups: "+format.Indent(why))
+	}
+	out := c.OutOrStdout()
+	if f.output == "json" {
+		return errors.Join(format.WriteJSON(out, list), listErrors(list.Copies))
+	}
+	return errors.Join(renderBackups(out, where, list.All), renderLocations(out, list.Copies), listErrors(list.Copies))
 }
 
 func rowOf(e backup.Entry, now time.Time) BackupRow {
@@ -69,28 +97,45 @@ func rowOf(e backup.Entry, now time.Time) BackupRow {
 	if e.Err != nil {
 		return BackupRow{Path: e.Path, Err: e.Err.Error()}
 	}
-	return BackupRow{
+	row := BackupRow{
 		Path: e.Path, Cluster: m.Cluster, Time: m.Time, Age: units.Seconds(now.Sub(m.Time).Truncate(time.Second)), Bytes: m.Snapshot.Bytes,
 		Revision: m.Snapshot.Revision, Keys: m.Snapshot.Keys, Quorum: m.Quorum, Secrets: m.Keys != nil, Verified: e.Verified,
 		EncryptedWith: unlessEmpty(m.Snapshot.EncryptedWith), History: m.ClusterID, Master: m.From,
 	}
+	if e.Incomplete != nil {
+		row.Incomplete = e.Incomplete.Error()
+	}
+	return row
 }
 
-func renderBackups(out io.Writer, where string, rows []BackupRow) error {
+func renderBackups(out io.Writer, where string, rows []FoundRow) error {
 	if len(rows) == 0 {
 		_, err := fmt.Fprintf(out, "no backup in %s\n", where)
 		return err
 	}
 	w := tabwriter.NewWriter(out, 0, 0, 2, ' ', 0)
-	fmt.Fprintln(w, "BACKUP\tCLUSTER\tAGE\tSIZE\tREVISION\tKEYS\tQUORUM\tSECRETS\tVERIFIED\tNEEDS KEY\tHISTORY")
+	fmt.Fprintln(w, "BACKUP\tCLUSTER\tAGE\tSIZE\tREVISION\tENTRIES\tQUORUM\tKEYS\tVERIFIED\tNEEDS KEY\tHISTORY\tWHERE")
+	var damage strings.Builder
 	for _, r := range rows {
+		name := filepath.Base(r.Path)
+		for _, at := range r.Places {
+			if at.Damage != "" {
+				fmt.Fprintf(&damage, "DAMAGED  %s (%s): %s\n", name, at.Place, at.Damage)
+			}
+		}
 		if r.Err != "" {
-			fmt.Fprintf(w, "%s\t-\t-\t-\t-\t-\t-\t-\tno: %s\n", filepath.Base(r.Path), r.Err)
+			fmt.Fprintf(w, "%s%s\t%s\n", name, strings.Repeat("\t-", 10), r.where())
 			continue
 		}
-		fmt.Fprintf(w, "%s\t%s\t%s\t%s\t%d\t%d\t%s\t%s\t%s\t%s\t%s\n",
-			filepath.Base(r.Path), r.Cluster, format.Age(r.Age.Duration()), units.Bytes(r.Bytes), r.Revision, r.Keys,
-			yesNo(r.Quorum, "yes", "NO"), yesNo(r.Secrets, "encrypted", "none"), r.Verified.Local().Format(time.DateTime), neededKeys(r), historyOf(r))
+		verified := "-"
+		if !r.Verified.IsZero() && r.Incomplete == "" {
+			verified = r.Verified.Local().Format(time.DateTime)
+		}
+		fmt.Fprintf(w, "%s\t%s\t%s\t%s\t%d\t%d\t%s\t%s\t%s\t%s\t%s\t%s\n", name, r.Cluster, format.Age(r.Age.Duration()), units.Bytes(r.Bytes),
+			r.Revision, r.Keys, yesNo(r.Quorum, "yes", "NO"), yesNo(r.Secrets, "yes", "NO"), verified, neededKeys(r.BackupRow), historyOf(r.BackupRow), r.where())
+	}
+	if damage.Len() > 0 {
+		fmt.Fprint(w, "\n"+damage.String())
 	}
 	return w.Flush()
 }
@@ -100,34 +145,6 @@ func yesNo(is bool, yes, no string) string {
 		return yes
 	}
 	return no
-}
-
-// list returns the copies at each location; nil without --copies or --copy-to.
-func (f *CopyFlags) list(c *cobra.Command, of backupSet) ([]LocationRow, error) {
-	if !f.listCopies && len(f.to) == 0 {
-		return nil, nil
-	}
-	if of.cluster == nil {
-		return nil, &exitcode.UsageError{Err: errors.New("--copies and --copy-to require an inventory, not a directory")}
-	}
-	o, err := f.locations(of.cluster)
-	if err != nil {
-		return nil, err
-	}
-	s, end := connectForCopies(c.Context(), of.cluster, of.base, o)
-	defer end()
-	rows := []LocationRow{}
-	for _, k := range snapshot.ListCopies(c.Context(), s, o) {
-		row := LocationRow{Place: k.Place, Backups: []BackupRow{}}
-		if k.Err != nil {
-			row.Err = k.Err.Error()
-		}
-		for _, copied := range k.Copies {
-			row.Backups = append(row.Backups, rowOf(copied.Entry(), time.Now()))
-		}
-		rows = append(rows, row)
-	}
-	return rows, nil
 }
 
 // listErrors joins the errors of the locations that could not be listed.
@@ -160,14 +177,14 @@ func renderCopies(out io.Writer, rows []BackupRow) error {
 		return err
 	}
 	w := tabwriter.NewWriter(out, 0, 0, 2, ' ', 0)
-	fmt.Fprintln(w, "BACKUP\tAGE\tSIZE\tREVISION\tKEYS\tQUORUM\tSECRETS\tHISTORY")
+	fmt.Fprintln(w, "BACKUP\tAGE\tSIZE\tREVISION\tENTRIES\tQUORUM\tKEYS\tHISTORY")
 	for _, r := range rows {
-		if r.Err != "" {
-			fmt.Fprintf(w, "%s\t-\t-\t-\t-\t-\tno: %s\n", path.Base(r.Path), r.Err)
+		if damage := cmp.Or(r.Err, r.Incomplete); damage != "" {
+			fmt.Fprintf(w, "%s\t-\t-\t-\t-\t-\t-\tDAMAGED: %s\n", path.Base(r.Path), damage)
 			continue
 		}
 		fmt.Fprintf(w, "%s\t%s\t%s\t%d\t%d\t%s\t%s\t%s\n", path.Base(r.Path), format.Age(r.Age.Duration()), units.Bytes(r.Bytes), r.Revision, r.Keys,
-			yesNo(r.Quorum, "yes", "NO"), yesNo(r.Secrets, "encrypted", "none"), historyOf(r))
+			yesNo(r.Quorum, "yes", "NO"), yesNo(r.Secrets, "yes", "NO"), historyOf(r))
 	}
 	return w.Flush()
 }

@@ -167,6 +167,13 @@ func (f *ObjectFlags) verified(c *cobra.Command, cluster *inventory.Cluster, bas
 		r, err := f.copies.Fetch(c, cluster, base, from, directory, want)
 		return backup.Read(r.Path), err
 	}
+	if cluster != nil && !isDir(from) && backup.IsName(from) { // backup list also shows those that lie elsewhere
+		r, err := f.copies.Fetch(c, cluster, base, from, directory, want)
+		if err != nil {
+			err = fmt.Errorf("%w at %s on this machine: %w\nrun: ha-install backup list INVENTORY", ErrNoBackup, from, err)
+		}
+		return backup.Read(r.Path), err
+	}
 	if !isDir(from) {
 		return backup.Entry{}, fmt.Errorf("%w at %s; ha-install backup list INVENTORY lists the backups", ErrNoBackup, from)
 	}

@@ -73,6 +73,10 @@ type verifyFlags struct {
 }
 
 func (f *verifyFlags) run(c *cobra.Command, args []string) error {
+	openers, err := namedOpeners(f.identity, f.phrase)
+	if err != nil {
+		return err
+	}
 	set, err := findBackups(c, args[0], f.directory)
 	if err == nil && !f.boots.prove {
 		err = set.requireAny()
@@ -80,10 +84,7 @@ func (f *verifyFlags) run(c *cobra.Command, args []string) error {
 	if err != nil {
 		return err
 	}
-	openers, err := f.openers(c, set)
-	if err != nil {
-		return err
-	}
+	openers = append(openers, f.found(c, set)...)
 	newest := bootOptions(c, set.cluster)
 	newest.Openers = openers
 	if newest.Bundle, err = f.boots.bundlePath(c, set.cluster, set.base); err != nil {
@@ -111,12 +112,15 @@ func (f *verifyFlags) run(c *cobra.Command, args []string) error {
 	return reportVerified(c, f.output, reports, f.boots, newest)
 }
 
-// openers asks no master for its identity under --offline.
-func (f *verifyFlags) openers(c *cobra.Command, set backupSet) ([]age.Identity, error) {
+// found returns the openers that no flag names. It asks no master under --offline.
+func (f *verifyFlags) found(c *cobra.Command, set backupSet) []age.Identity {
+	if f.identity != "" {
+		return nil
+	}
 	if f.offline {
 		set.cluster = nil
 	}
-	return openersToCheck(c, set.cluster, set.base, f.identity, f.phrase)
+	return []age.Identity{foundOpener(c.Context(), set.cluster, set.base)}
 }
 
 // reportVerified prints the reports. With --boot it test-restores the newest backup, if

@@ -189,11 +189,17 @@ type mismatch string
 func (m mismatch) Error() string { return string(m) }
 func (mismatch) Unwrap() error   { return age.ErrIncorrectIdentity }
 
-// Named reports whether the user has named one of the openers, with a flag.
+// Optional is an opener that may be meant for another backup, so it says nothing against one that it does not open.
+type Optional struct{ age.Identity }
+
+// Named reports whether the user has named one of the openers for this backup, with a flag.
 func Named(openers []age.Identity) bool {
 	return slices.ContainsFunc(openers, func(o age.Identity) bool {
-		_, found := o.(*foundOpener)
-		return !found
+		switch o.(type) {
+		case *foundOpener, Optional:
+			return false
+		}
+		return true
 	})
 }
 

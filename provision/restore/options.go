@@ -11,7 +11,7 @@ import (
 type Options struct {
 	// From is the directory of a backup on this machine, or the name or masters:// URL of one on the masters.
 	From string
-	// Fetch, if not nil, brings the backup of such a URL to this machine, and returns its directory.
+	// Fetch, if not nil, brings the backup of such a name or URL to this machine, and returns its directory.
 	// It is called if the backup cannot be restored from where it lies.
 	Fetch func() (string, error)
 	// Expected holds further checks of the backup, such as identities that open its keys.

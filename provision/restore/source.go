@@ -48,17 +48,16 @@ func copiesOnMasters(ctx context.Context, s *session.Session, from string) []onm
 	return masters.Named(name)
 }
 
-// localSource verifies the backup on this machine, and first fetches one that a URL names.
+// localSource verifies the backup on this machine, and first fetches one that lies elsewhere.
 func localSource(ctx context.Context, s *session.Session, o Options) (_ etcddata.Source, err error) {
 	cluster, from := s.Cluster.Metadata.Name, o.From
-	if dir, isURL := onmasters.DirOf(from); isURL {
-		e, there := backup.In(o.Backup.Directory, cluster).Named(path.Base(dir))
-		if there && path.Dir(dir) == onmasters.KeptStore(s.Cluster) { // the end of a run has moved it here
-			from = e.Path
-		} else if o.Fetch != nil {
-			if from, err = o.Fetch(); err != nil {
-				return etcddata.Source{}, err
-			}
+	dir, isURL := onmasters.DirOf(from)
+	e, there := backup.In(o.Backup.Directory, cluster).Named(path.Base(dir))
+	if isURL && there && path.Dir(dir) == onmasters.KeptStore(s.Cluster) { // the end of a run has moved it here
+		from = e.Path
+	} else if o.Fetch != nil {
+		if from, err = o.Fetch(); err != nil {
+			return etcddata.Source{}, err
 		}
 	}
 	return etcddata.VerifiedSource(ctx, from, o.Expected, cluster)

@@ -25,7 +25,9 @@ type admission struct {
 	outage       *Outage
 	finally      func(context.Context, *phase.Runner, error) error // see Session.Finally
 	finalPreview []phase.Stage
-	hosts        map[string]gatekeeper.Host // as they were read
+	afterwards   map[string]func(context.Context, func(string), bool) // see Session.Afterwards
+	finished     bool                                                 // all steps have succeeded
+	hosts        map[string]gatekeeper.Host                           // as they were read
 }
 
 // Admission returns what the gatekeeper has found for the running workflow. It is empty outside one.

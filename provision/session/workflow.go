@@ -88,6 +88,7 @@ func (w Workflow) Run(ctx context.Context, s *Session, approved *Plan, run *phas
 		s.LeaveOut(approved.whyLeftOut()) // if that fails, the plan is stale
 	}
 	run.Dropouts = s
+	defer s.runAfterwards(ctx, run.Notify)
 	locked := cmp.Or(job.Hosts, s)
 	return locked.WithLock(ctx, w.Verb, run, func(ctx context.Context) error {
 		ctx = phase.WithReadings(ctx) // the decision, the approved plan's check and the run read the hosts once

@@ -70,6 +70,7 @@ func BeforeChange(ctx context.Context, s *session.Session, o Options, c onmaster
 	if c.Reuse > 0 { // a master that cannot write only costs a rerun a second backup
 		_ = onmasters.MarkOf(c, result.Manifest).Write(ctx, s.On(result.Manifest.From), b.keeping.store, filepath.Base(result.Path))
 	}
+	o.sendAfterwards(ctx, s, result.Path, phase.Teller(ctx))
 	return Kept{Path: result.Path}, ctx.Err()
 }
 
@@ -240,6 +241,9 @@ func (b *job) secure(ctx context.Context, held *onmasters.Verified) (Kept, error
 	text := fmt.Sprintf("backup    %s, on %s\nsnapshot  %s, revision %d, verified there",
 		held.URL(), onmasters.HostsOf(copies), units.Bytes(size), held.Manifest.Snapshot.Revision)
 	if b.options.LeaveOnMasters {
+		if len(b.options.Copies.Outside().To) > 0 {
+			text += "\ncopies    none are sent while it stays there; backup fetch and then backup copy send them"
+		}
 		phase.TellData(ctx, text, phase.Data{"backup": result})
 		return kept, nil
 	}

@@ -49,6 +49,14 @@ func (o CopyOptions) OnMastersOnly() CopyOptions {
 	return o
 }
 
+// Outside returns the options with only the locations outside the cluster.
+func (o CopyOptions) Outside() CopyOptions {
+	o.To = slices.DeleteFunc(slices.Clone(o.To), func(c inventory.BackupCopy) bool {
+		return strings.HasPrefix(c.To, string(inventory.CopyMasters)+"://")
+	})
+	return o
+}
+
 // CopyResult is the result of copying a backup to one location.
 type CopyResult struct {
 	Place string `json:"place"`

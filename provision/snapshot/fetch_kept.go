@@ -28,6 +28,9 @@ func FetchAtEnd(s *session.Session, o Options) {
 		if len(masters) == 0 {
 			return err
 		}
+		if failed == nil {
+			o.sendEarlierRuns(ctx, s, masters, run.Notify)
+		}
 		due := dueBackups(masters)
 		if failed != nil && len(due) == 0 {
 			return nil
@@ -89,6 +92,7 @@ func Fetch(s *session.Session, o Options) phase.Phase {
 		Do: func(ctx context.Context) error {
 			masters, err := onmasters.Survey(ctx, s, onmasters.KeptStore(s.Cluster))
 			if len(masters) > 0 {
+				o.sendEarlierRuns(ctx, s, masters, phase.Teller(ctx))
 				err = o.deliver(ctx, s, masters, true)
 			}
 			if err != nil && ctx.Err() == nil {
@@ -102,16 +106,21 @@ func Fetch(s *session.Session, o Options) phase.Phase {
 
 // dueBackups returns the copies of each backup whose run has not finished, oldest first.
 func dueBackups(masters onmasters.Masters) (due [][]onmasters.Backup) {
-	marked := map[string]onmasters.Mark{}
-	for _, m := range masters {
-		maps.Copy(marked, m.Marks)
-	}
-	for _, name := range slices.Sorted(maps.Keys(marked)) {
+	for _, name := range markedNames(masters) {
 		if copies := masters.Named(name); len(copies) > 0 {
 			due = append(due, copies)
 		}
 	}
 	return due
+}
+
+// markedNames returns the names of the backups whose runs have not finished, oldest first.
+func markedNames(masters onmasters.Masters) []string {
+	marked := map[string]onmasters.Mark{}
+	for _, m := range masters {
+		maps.Copy(marked, m.Marks)
+	}
+	return slices.Sorted(maps.Keys(marked))
 }
 
 func whereItStays(copies []onmasters.Backup) string {
@@ -160,6 +169,7 @@ func (o Options) fetch(ctx context.Context, s *session.Session, copies []onmaste
 	}
 	result := Result{Path: first.PathIn(o.Directory), Manifest: first.Manifest}
 	phase.TellData(ctx, result.String(), phase.Data{"backup": result})
+	o.sendAfterwards(ctx, s, result.Path, phase.Teller(ctx))
 	for _, b := range copies {
 		if err := ferry.Remove(ctx, s.On(b.Host), b.Dir); err != nil && ctx.Err() == nil {
 			phase.Tell(ctx, fmt.Sprintf("warning: %s keeps its copy in %s: %v", b.Host, b.Dir, err))

@@ -17,6 +17,8 @@ func (b *job) awaitOwnSecond(ctx context.Context) error {
 		return nil
 	}
 	b.began = b.began.Add(time.Second - time.Duration(b.began.Nanosecond()))
-	phase.Pause(ctx, time.Until(b.began))
+	if !b.locked { // a change does not wait: its backup only takes the next second's name
+		phase.Pause(ctx, time.Until(b.began))
+	}
 	return ctx.Err()
 }

@@ -13,7 +13,7 @@ type Options struct {
 	Seal      backup.Seal // who can open the keys, beside the cluster's identity
 	// keysOptional omits the keys instead of failing when they cannot be read.
 	keysOptional bool
-	Copies       CopyOptions // where to send copies
+	Copies       CopyOptions // where to send copies; the backup before a change goes only to those outside the cluster
 	// LeaveOnMasters leaves the backup before a change on the masters, instead of fetching it at the end of the run.
 	LeaveOnMasters bool
 	// Room replaces the check for free space. It gets the bytes that the backup needs.

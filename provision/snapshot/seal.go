@@ -33,7 +33,7 @@ func SealWithIdentity(ctx context.Context, s *session.Session, seal backup.Seal,
 
 // SealedFor returns the options for the copies of one backup. The cluster's identity opens them, and so does whoever can open the backup's keys.
 func (o CopyOptions) SealedFor(ctx context.Context, s *session.Session, m backup.Manifest, tell func(string)) (_ CopyOptions, err error) {
-	if len(o.OnMastersOnly().To) < len(o.To) && !m.Snapshot.Trial {
+	if len(o.Outside().To) > 0 && !m.Snapshot.Trial {
 		o.Seal, err = SealWithIdentity(ctx, s, o.Seal.WithRecipientsOf(m), m.CASHA256, tell)
 	}
 	return o, err

@@ -47,7 +47,9 @@ func TakeInPhase(ctx context.Context, s *session.Session, o Options) (Result, er
 	b := newClusterJob(s, o)
 	b.locked = true
 	result, err := b.runInPhase(ctx, b.steps(b.snapshot))
-	if err == nil { // a killed run may have used another master
+	if err == nil {
+		o.sendAfterwards(ctx, s, result.Path, phase.Teller(ctx))
+		// A killed run may have used another master.
 		_ = s.Each(ctx, s.Cluster.ControlPlanes(), func(ctx context.Context, _ inventory.Host, h host.Host) error {
 			return ferry.Remove(ctx, h, lockedTransit)
 		})

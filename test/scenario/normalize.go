@@ -4,6 +4,7 @@ import (
 	"regexp"
 	"strings"
 
+	"github.com/ha-install/ha-install/provision/backup"
 	"github.com/ha-install/ha-install/provision/certs"
 	"github.com/ha-install/ha-install/provision/kubehost"
 	"github.com/ha-install/ha-install/provision/layout"
@@ -40,6 +41,8 @@ func secretPlaceholder(p string) string {
 		return "of the CA set"
 	case p == templates.EncryptionConfigPath:
 		return "the encryption key"
+	case p == backup.IdentityPath:
+		return "the cluster's identity"
 	case p == layout.MarkerFile:
 		return "the cluster's marker"
 	}

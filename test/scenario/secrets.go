@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/ha-install/ha-install/inventory"
+	"github.com/ha-install/ha-install/provision/backup"
 	"github.com/ha-install/ha-install/provision/kubehost"
 	"github.com/ha-install/ha-install/provision/pki"
 	"github.com/ha-install/ha-install/templates"
@@ -51,6 +52,9 @@ func UnequalSecrets(w *sim.World, c *inventory.Cluster) []string {
 		}
 		if string(h.Files[templates.EncryptionConfigPath].Content) != key || key == "" {
 			wrong = append(wrong, ih.Name+" and "+first.Name()+" have different encryption keys")
+		}
+		if !bytes.Equal(h.Files[backup.IdentityPath].Content, first.Files[backup.IdentityPath].Content) {
+			wrong = append(wrong, ih.Name+" and "+first.Name()+" have different identities")
 		}
 	}
 	for _, ih := range c.Balancers() {

@@ -235,6 +235,9 @@ func (h *Host) SurveySnapshots(args []string) ([]byte, error) {
 			if below != "" && (backup.IsName(name) || backup.IsDraftName(name)) {
 				paths[path.Join(store, name)] = true
 			}
+			if backup.IsName(name) && (below == backup.SnapshotFile || below == backup.KeysFile) {
+				out = fmt.Appendln(out, "size", len(h.Files[p].Content), p)
+			}
 			if backup.IsName(name) && below == backup.ManifestFile || strings.HasSuffix(name, "Z.run") {
 				out = fmt.Appendln(out, "file", base64.StdEncoding.EncodeToString(h.Files[p].Content), p)
 			}

@@ -27,6 +27,7 @@ type Disk struct {
 	Tools       []string
 	Paths       []string          // the snapshots of a restore, and the stores' directories, drafts included
 	Files       map[string][]byte // the stores' manifests and marks, by path
+	Sizes       map[string]int64  // of their snapshots and keys, by path
 
 	kubeletConfig []byte
 }
@@ -39,7 +40,7 @@ func Survey(ctx context.Context, h host.Reader, stores ...string) (Disk, error) 
 	if err != nil {
 		return Disk{}, explain(err)
 	}
-	d := Disk{Files: map[string][]byte{}}
+	d := Disk{Files: map[string][]byte{}, Sizes: map[string]int64{}}
 	for line := range strings.Lines(string(out)) {
 		switch key, value, _ := strings.Cut(strings.TrimSuffix(line, "\n"), " "); key {
 		case "space":
@@ -51,6 +52,9 @@ func Survey(ctx context.Context, h host.Reader, stores ...string) (Disk, error) 
 			d.Tools = append(d.Tools, value)
 		case "path":
 			d.Paths = append(d.Paths, value)
+		case "size":
+			size, name, _ := strings.Cut(value, " ")
+			d.Sizes[name], err = strconv.ParseInt(size, 10, 64)
 		case "file":
 			content, name, _ := strings.Cut(value, " ")
 			d.Files[name], err = base64.StdEncoding.DecodeString(content)

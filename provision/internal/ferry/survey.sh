@@ -21,4 +21,5 @@ for store; do
 	for file in "$store"/*Z/manifest.json "$store"/*Z.run; do
 		if [ -f "$file" ]; then echo "file $(head -c 1048576 -- "$file" | base64 -w 0) $file"; fi
 	done
+	stat -L -c 'size %s %n' -- "$store"/*Z/snapshot.db "$store"/*Z/keys.tar.age 2>/dev/null || true
 done
