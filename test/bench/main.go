@@ -35,7 +35,7 @@ func main() {
 	flag.IntVar(&p.rounds, "rounds", 3, "how often each side makes the cluster")
 	flag.IntVar(&p.rides, "upgrades", 1, "how often each side upgrades one; a round takes a quarter of an hour")
 	hosts := flag.Int("hosts", 0, "the only cluster size for the part scale, from 7 to 220")
-	only := flag.String("only", "", "making, clusters (making them, and losing the leader), gaps (losing it with a VIP, and with local balancers), upgrades, minors, losses, releases, trips, line, copies, log, weight or scale: leave the other parts out")
+	only := flag.String("only", "", "making, clusters (making them, and losing the leader), gaps (losing it with a VIP, and with local balancers), upgrades, minors, losses, releases, beside, trips, line, copies, log, weight or scale: leave the other parts out")
 	quick := flag.Bool("quick", false, "one round of everything: a look, not a measurement")
 	fast := flag.Bool("fast", false, "give ha-install's clusters spec.failover: fast")
 	flag.DurationVar(&calmPatience, "patience", calmPatience, "how long each run waits for an idle machine")
@@ -51,7 +51,7 @@ func main() {
 	p, known := map[string]parts{
 		"": {
 			rounds: p.rounds, unplug: true, gaps: p.rounds, rides: p.rides, minors: true, lose: true,
-			releases: true, trips: true, line: true, copies: true, log: true, weight: true, sizes: p.sizes,
+			releases: true, beside: true, trips: true, line: true, copies: true, log: true, weight: true, sizes: p.sizes,
 		},
 		"making":   {rounds: p.rounds},
 		"clusters": {rounds: p.rounds, unplug: true},
@@ -60,6 +60,7 @@ func main() {
 		"minors":   {minors: true},
 		"losses":   {lose: true},
 		"releases": {releases: true},
+		"beside":   {beside: true},
 		"trips":    {trips: true},
 		"line":     {line: true},
 		"copies":   {copies: true},
@@ -86,6 +87,7 @@ type parts struct {
 	minors   bool  // two minors by one command, and by two
 	lose     bool  // backup, restore and replace
 	releases bool  // an apply with nothing to do, with ten Helm releases and without
+	beside   bool  // an install, an apply with nothing to do and status, beside the last release
 	trips    bool  // an apply with nothing to do, from far away
 	line     bool  // an install across a thin line
 	copies   bool  // the bytes for a join of many workers
@@ -158,6 +160,9 @@ func (b *bench) run(ctx context.Context, p parts) error {
 	}
 	if p.releases && failed == nil {
 		failed = b.releases(ctx, os.Stdout)
+	}
+	if p.beside && failed == nil {
+		failed = b.besideTheRelease(ctx, os.Stdout)
 	}
 	if p.trips && failed == nil {
 		failed = b.roundTrips(ctx, os.Stdout)

@@ -82,20 +82,8 @@ func (b *bench) idleCostOf(ctx context.Context, binary, name string) (c idleCost
 	if _, err := runProgram(ctx, binary, log, "apply", b.inventory()); err != nil { // each release has its own files
 		return c, err
 	}
-	if _, err := settle(ctx); err != nil {
+	if c.status, c.local, err = b.idleTimes(ctx, binary, log); err != nil {
 		return c, err
-	}
-	var statuses, locals []float64
-	for range idleRuns {
-		status, err := runProgram(ctx, binary, log, "status", b.inventory())
-		if err != nil {
-			return c, err
-		}
-		local, err := unchanged(runProgram(ctx, binary, log, "apply", b.inventory()))
-		if err != nil {
-			return c, err
-		}
-		statuses, locals = append(statuses, float64(status.took)), append(locals, float64(local))
 	}
 	var debug bytes.Buffer
 	counting := exec.CommandContext(ctx, binary, "apply", "--debug", b.inventory())
@@ -104,12 +92,31 @@ func (b *bench) idleCostOf(ctx context.Context, binary, name string) (c idleCost
 		return c, err
 	}
 	c.commands = fmt.Sprintf("%d, %d", mostCommands(debug.String(), named(b.lab, "worker")), mostCommands(debug.String(), b.result.masters))
-	_, status, _ := spread(statuses)
-	_, local, _ := spread(locals)
-	c.status, c.local = time.Duration(status), time.Duration(local)
 	c.far, err = unchanged(b.applyAcross(ctx, slowline.Shape{RoundTrip: farTrip}, lab.InventoryOptions{Failover: b.speed}, binary, name+"-far"))
 	say("%s: status %s; apply %s and %s", name, seconds(c.status), seconds(c.local), seconds(c.far))
 	return c, err
+}
+
+// idleTimes returns the medians of status, and of an apply with nothing to do.
+func (b *bench) idleTimes(ctx context.Context, binary string, log io.Writer) (status, apply time.Duration, _ error) {
+	if _, err := settle(ctx); err != nil {
+		return 0, 0, err
+	}
+	var statuses, applies []float64
+	for range idleRuns {
+		r, err := runProgram(ctx, binary, log, "status", b.inventory())
+		if err != nil {
+			return 0, 0, err
+		}
+		took, err := unchanged(runProgram(ctx, binary, log, "apply", b.inventory()))
+		if err != nil {
+			return 0, 0, err
+		}
+		statuses, applies = append(statuses, float64(r.took)), append(applies, float64(took))
+	}
+	_, ofStatus, _ := spread(statuses)
+	_, ofApply, _ := spread(applies)
+	return time.Duration(ofStatus), time.Duration(ofApply), nil
 }
 
 // unchanged returns the time of a run, which must have changed nothing.
