@@ -38,7 +38,6 @@ func scheduleNightly(t *testing.T) {
 	t.Helper()
 	path := writeInventory(t, nil, nightlyBackups)
 	withoutDefaultBackups(t)
-	etcdctl(t, "cp-1", "del", "/ha-install/backup/last") // an earlier part has taken tonight's backup
 	ha(t, "backup", "schedule", path).want(t, 0)
 	t.Cleanup(func() { onEach(t, masters, "umount --lazy /var/lib/ha-install/backups; exit 0") })
 }

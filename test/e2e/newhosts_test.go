@@ -15,6 +15,7 @@ import (
 
 	"filippo.io/age"
 
+	"github.com/ha-install/ha-install/provision/backup"
 	"github.com/ha-install/ha-install/test/lab"
 )
 
@@ -77,6 +78,7 @@ func restoredElsewhere(t *testing.T) {
 		}
 	}
 	t.Cleanup(func() { recreate(t, slices.Concat(baseHosts, moreHosts)...) }) // leave bare hosts for the next part
+	t.Setenv(backup.EnvKeychain, t.TempDir())                                 // another operator's machine, which lacks the cluster's identity
 	ha(t, "restore", "--confirm", clusterName, "--backup-directory", store, "--from", filepath.Base(made.Path), after).want(t, 3, "keys.tar.age", "--identity")
 	shown := ha(t, "restore", "--plan", "--backup-directory", store, "--from", filepath.Base(made.Path), "--identity", identity, after)
 	shown.want(t, 2)

@@ -15,7 +15,7 @@ const ownSecret = `$k wait --for=condition=Established crd/databases.example.com
 uid=$(echo '{"apiVersion":"example.com/v1","kind":"Database","metadata":{"name":"orders"}}' | $k -n shop create -f - -o 'jsonpath={.metadata.uid}')
 $k -n shop patch secret login -p '{"metadata":{"ownerReferences":[{"apiVersion":"example.com/v1","kind":"Database","name":"orders","controller":true,"uid":"'$uid'"}]}}'`
 
-// oneNamespace deletes a namespace, and brings it back from a backup that holds no keys.
+// oneNamespace deletes a namespace, and brings it back from a backup.
 func oneNamespace(t *testing.T) {
 	path, store := writeInventory(t, nil, nil), t.TempDir()
 	shop, err := os.ReadFile("testdata/shop.yaml")

@@ -51,9 +51,7 @@ func broughtBack(t *testing.T) {
 
 // fromTheBackup deletes etcd's data on all masters, while the kubelets keep restarting etcd.
 func fromTheBackup(t *testing.T) {
-	path := writeInventory(t, nil, nil)
-	awaitFaultless(t, path, 3*time.Minute)
-	withoutDefaultBackups(t) // their log would bring back the later changes, too
+	path := withBackupsOff(t) // their log would bring back the later changes, too
 	store := t.TempDir()
 	makeConfigMap(t, "before-backup")
 	deleteConfigMap(t, "after-backup")
@@ -165,9 +163,7 @@ func turnOn(t *testing.T, hosts ...string) {
 // answer, and there is no backup, so recovery must use its data directory. It was the last
 // leader, so it knows that all acknowledged writes are committed.
 func fromARebootedSurvivor(t *testing.T) {
-	path := writeInventory(t, nil, nil)
-	awaitFaultless(t, path, 3*time.Minute)
-	withoutDefaultBackups(t)
+	path := withBackupsOff(t)
 	leadAt(t, survivor)
 	ps := startProbes(t, kubeconfigOf(t, path))
 	others := []string{"cp-2", "cp-3"}

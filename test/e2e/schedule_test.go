@@ -18,6 +18,7 @@ import (
 
 	"github.com/ha-install/ha-install/provision/backup"
 	"github.com/ha-install/ha-install/templates"
+	"github.com/ha-install/ha-install/test/lab"
 	"github.com/ha-install/ha-install/test/s3server"
 )
 
@@ -34,19 +35,39 @@ const (
 	copyDir        = "/var/backups/ha-install"
 )
 
-// withoutDefaultBackups removes the masters' timers, backups and log. When the test ends, it does so again, and turns the default on.
+// forgetBackups leaves masters without timers as if they had never had any. With the record in etcd, status would miss its backup.
+func forgetBackups(t *testing.T) {
+	t.Helper()
+	onEach(t, masters, "rm -rf "+templates.BackupDir+"/*")
+	etcdctl(t, "cp-1", "del", "/ha-install/backup/last")
+}
+
+// withoutDefaultBackups makes way for another schedule: it removes the masters' timers, backups and log.
+// When the test ends, it does so again, and turns the default on.
 func withoutDefaultBackups(t *testing.T) {
 	t.Helper()
 	plain := writeInventory(t, nil, nil)
 	drop := func() {
 		ha(t, "backup", "schedule", "--off", "--yes", plain).want(t, 0)
-		onEach(t, masters, "rm -rf "+templates.BackupDir+"/*")
+		forgetBackups(t)
 	}
 	drop()
 	t.Cleanup(func() {
 		drop()
 		ha(t, "backup", "schedule", "--yes", plain).want(t, 0)
 	})
+}
+
+// withBackupsOff leaves the cluster without backups and without a log until the test ends. It returns the inventory that says so.
+func withBackupsOff(t *testing.T) string {
+	t.Helper()
+	plain := writeInventory(t, nil, nil)
+	off := writeInventory(t, nil, func(d document) { d.spec()["backup"] = map[string]any{"schedule": "off"} })
+	awaitFaultless(t, plain, 3*time.Minute)
+	ha(t, "apply", "--yes", off).want(t, 0)
+	t.Cleanup(func() { ha(t, "apply", "--yes", plain).want(t, 0) })
+	forgetBackups(t)
+	return off
 }
 
 // backupsBySchedule schedules a backup every two minutes. Each period must get exactly one,
@@ -113,14 +134,7 @@ func backupsBySchedule(t *testing.T) {
 	t.Run("a master off", func(t *testing.T) { scheduledWithout(t, path) })
 	t.Run("killed", scheduledKilled)
 
-	// No master may keep more than three backups.
-	for _, dir := range []string{onMasters, copyDir + "/" + clusterName} {
-		for name, out := range onEach(t, masters, "ls "+dir+" 2>/dev/null | wc -l; stat -c %a "+dir+" 2>/dev/null; exit 0") {
-			if fields := strings.Fields(out); len(fields) > 0 && (fields[0] > "3" || len(fields) > 1 && fields[1] != "700") {
-				t.Errorf("%s has %q backups in %s, mode", name, fields, dir)
-			}
-		}
-	}
+	wantPruned(t)
 	ha(t, "backup", "schedule", "--off", path).want(t, 0)
 	kept := scheduledOn(t, masters)
 	for name, out := range onEach(t, masters, "ls -A /etc/systemd/system/hainstall-* /etc/ha-install /usr/local/lib/ha-install 2>/dev/null; systemctl is-active hainstall-backup.timer hainstall-receive.socket; ss -Hltn 'sport = :2378'; exit 0") {
@@ -133,6 +147,32 @@ func backupsBySchedule(t *testing.T) {
 	}
 	if again := ha(t, "backup", "schedule", "--off", "-o", "json", path); again.code != 0 || again.changed(t) != 0 {
 		t.Errorf("--off again: exit %d\n%s", again.code, again.tail())
+	}
+}
+
+// wantPruned checks that no master keeps more than three backups in a directory, beside the copy of another master's newest.
+func wantPruned(t *testing.T) {
+	t.Helper()
+	count := func(host, dir string) int {
+		return len(strings.Fields(shell(t, host, "ls "+dir+" 2>/dev/null; exit 0")))
+	}
+	copies := copyDir + "/" + clusterName
+	for _, host := range masters {
+		err := lab.Await(t.Context(), host+" to have pruned", 20*time.Second, func(context.Context) error { // a backup may just have arrived
+			own := len(scheduledOn(t, []string{host}))
+			if others, copied := count(host, onMasters)-own, count(host, copies); own > 3 || others > 1 || copied > 3 {
+				return fmt.Errorf("it has %d backups of its own, %d of other masters, and %d in %s", own, others, copied, copies)
+			}
+			return nil
+		})
+		if err != nil {
+			t.Error(err)
+		}
+		for mode := range strings.Lines(shell(t, host, "stat -c '%a %n' "+onMasters+" "+copies+" 2>/dev/null; exit 0")) {
+			if !strings.HasPrefix(mode, "700 ") {
+				t.Errorf("%s: want the mode 700: %s", host, mode)
+			}
+		}
 	}
 }
 

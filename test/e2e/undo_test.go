@@ -15,8 +15,7 @@ import (
 
 // undoWithoutABackup deletes a namespace with its definition, and then one object. Both come back from etcd's own history.
 func undoWithoutABackup(t *testing.T) {
-	withoutDefaultBackups(t)
-	path := writeInventory(t, nil, nil)
+	path := withBackupsOff(t)
 	undo := []string{"restore", "objects", "--before-deletion", "--backup-directory", t.TempDir(), "-n", "shop", path}
 	shop, err := os.ReadFile("testdata/shop.yaml")
 	if err != nil {

@@ -17,6 +17,8 @@ import (
 	"sync"
 	"testing"
 	"time"
+
+	"github.com/ha-install/ha-install/provision/backup"
 )
 
 // watcher samples all command lines, which any user on a host could read. This machine's /proc
@@ -100,6 +102,9 @@ func (w *watcher) secretsOf(t *testing.T, masters []string) []secret {
 		all = append(all, secret{"a join token", half})
 	}
 	for _, host := range masters {
+		for key := range strings.Lines(onHost(t, host, "grep", "^AGE-SECRET-KEY-", backup.IdentityPath)) {
+			all = append(all, secret{host + ":" + backup.IdentityPath, strings.TrimSpace(key)})
+		}
 		root := rootOf(t, host)
 		err := filepath.WalkDir(filepath.Join(root, "etc/kubernetes"), func(path string, d fs.DirEntry, err error) error {
 			if err != nil || d.IsDir() {
