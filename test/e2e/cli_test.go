@@ -188,9 +188,12 @@ type status struct {
 		Masters                  []string
 		Newest                   struct {
 			Host, Path string
+			Keys       bool
 			Copies     []struct{ Place, Error string }
 		}
+		Places []struct{ Holders []string }
 	}
+	ChangeLog []struct{ Revision int64 }
 }
 
 type hostStatus struct {

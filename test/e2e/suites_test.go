@@ -69,6 +69,13 @@ func suites() map[string][]part {
 		},
 		"log":         {fresh, {"moments", moments}},
 		"application": {{"the first application", firstApplication}},
+		"unattended": {
+			fresh,
+			{"the backups are there", onceProtected(backupsAreThere)},
+			{"the backups are deleted", onceProtected(backupsAreDeleted)},
+			{"a namespace is deleted", onceProtected(namespaceIsDeleted)},
+			{"all hosts are lost", onceProtected(allHostsAreLost)},
+		},
 		"shapes": {
 			{"one machine", oneMachine},
 			{"masters with workers", mastersWithWorkers},
