@@ -18,6 +18,7 @@ import (
 	"k8s.io/apimachinery/pkg/runtime/serializer/protobuf"
 	"k8s.io/client-go/kubernetes/scheme"
 
+	"github.com/ha-install/ha-install/provision/backup"
 	"github.com/ha-install/ha-install/templates"
 	"github.com/ha-install/ha-install/test/kubeapi"
 	"github.com/ha-install/ha-install/test/snapdb"
@@ -114,6 +115,9 @@ func (h *Host) stored() []snapdb.Object {
 	store("/configmaps/kube-system/kubeadm-config", w.API.Get("configmaps", "kube-system", "kubeadm-config"), &corev1.ConfigMap{})
 	for _, name := range w.API.Names("validatingwebhookconfigurations") {
 		store("/validatingwebhookconfigurations"+name, w.API.Get("validatingwebhookconfigurations", "", name[1:]), &admissionv1.ValidatingWebhookConfiguration{})
+	}
+	if w.API.Get("validatingadmissionpolicies", "", backup.TrialPolicy) != nil {
+		all = append(all, snapdb.Object{Key: []byte(prefix + backup.TrialKey), Value: []byte("a policy")})
 	}
 	for _, name := range w.API.Names("secrets") {
 		namespace, own, _ := strings.Cut(name, "/")

@@ -18,7 +18,9 @@ import (
 	"github.com/ha-install/ha-install/cmd/exitcode"
 	"github.com/ha-install/ha-install/inventory"
 	"github.com/ha-install/ha-install/provision/backup"
+	"github.com/ha-install/ha-install/provision/snapshot"
 	"github.com/ha-install/ha-install/test/fakeclock"
+	"github.com/ha-install/ha-install/test/kubeapi"
 	"github.com/ha-install/ha-install/test/scenario"
 	"github.com/ha-install/ha-install/test/sim"
 	"github.com/ha-install/ha-install/test/sshd"
@@ -373,6 +375,17 @@ func TestBackupsAreFoundWhereverTheyLie(t *testing.T) {
 			o.must("remove INVENTORY cp-4")
 			if sent, _ := os.ReadDir(filepath.Join(there, "prod")); len(sent) != 1 {
 				t.Errorf("%d copies\n%s", len(sent), o.Said)
+			}
+			o.use(plain)
+			o.Drop("cp-4")
+		}},
+		{"a trial sends nothing", fourMasters, func(t *testing.T, o *Operator) {
+			o.World.SnapshotObjects = true
+			o.World.API.Set("validatingadmissionpolicies", "", backup.TrialPolicy, kubeapi.Object{})
+			plain, there := o.Current(), o.copyTo(server, known)
+			o.must("remove INVENTORY cp-4")
+			if sent, _ := os.ReadDir(there); len(sent) > 0 || !strings.Contains(o.Said, snapshot.TrialNotice) {
+				t.Errorf("it has sent %v:\n%s", sent, o.Said)
 			}
 			o.use(plain)
 			o.Drop("cp-4")

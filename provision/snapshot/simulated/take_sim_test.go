@@ -51,12 +51,16 @@ func TestBackupOfAClusterChangesNothing(t *testing.T) {
 	})
 }
 
+// Nothing can keep an identity here: the masters have none, and the run has no keychain.
 func TestBackupWithoutKeysWarns(t *testing.T) {
 	t.Parallel()
 	c := clusters.Prod()
 	start := scenario.InstalledState(t, c, c)
 	fakeclock.Run(t, func(t *testing.T) {
 		w := start.World(t, c)
+		for _, ih := range c.ControlPlanes() {
+			delete(w.Host(ih.Name).Files, backup.IdentityPath)
+		}
 		var said []string
 		b, err := scenario.BackUp(t.Context(), w, c, snapshot.Options{Directory: t.TempDir()}, nil, func(e phase.Event) { said = append(said, e.Message) })
 		if err != nil {
