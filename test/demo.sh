@@ -23,6 +23,12 @@ else
 	printf '\n\033[1m$ kubectl get nodes -o wide\033[0m   (on cp-1)\n'
 	go run ./test/lab/cmd/lab ssh cp-1 sudo kubectl --kubeconfig /etc/kubernetes/admin.conf get nodes -o wide
 fi
+# The masters began their first backup as apply ended, and it takes a few seconds.
+for _ in $(seq 60); do
+	if bin/ha-install status -o json "$inventory" | grep -q '"holders"'; then break; fi
+	sleep 2
+done
+show bin/ha-install backup list "$inventory"
 
 cat <<END
 
