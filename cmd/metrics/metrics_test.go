@@ -34,8 +34,11 @@ func healthy() status.Status {
 			Certificates: []status.Expiry{{File: "/etc/kubernetes/pki/apiserver.crt", NotAfter: now.AddDate(0, 0, 31)}},
 			Renewal:      &status.Renewal{}, KubeletServing: &status.Expiry{File: "/var/lib/kubelet/pki/kubelet.crt", NotAfter: now.AddDate(0, 0, 31)},
 		}},
-		DNS:     &clusterdns.Report{Nodes: []clusterdns.Node{{Name: "cp-1"}}},
-		Backups: &status.ScheduledBackups{Every: units.Seconds(time.Hour), Newest: &schedule.BackupRecord{Time: now.Add(-time.Hour)}},
+		DNS: &clusterdns.Report{Nodes: []clusterdns.Node{{Name: "cp-1"}}},
+		Backups: &status.ScheduledBackups{
+			Every: units.Seconds(time.Hour), Newest: &schedule.BackupRecord{Time: now.Add(-time.Hour)},
+			Places: []status.Place{{Place: "masters", Time: now.Add(-3 * time.Second)}, {Place: "s3://bucket"}},
+		},
 
 		ChangeLog: []status.SafeChange{{Place: "masters", Time: now.Add(-3 * time.Second)}, {Place: "s3://bucket", Time: now.Add(-time.Minute)}},
 	}

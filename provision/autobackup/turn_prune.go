@@ -72,5 +72,24 @@ func (t ScheduledRun) prune(ctx context.Context, store backup.Store, newest back
 		}
 		phase.Tell(ctx, "removed "+d.Path+": "+d.Why)
 	}
-	return nil
+	if store != t.store() {
+		return nil
+	}
+	return t.discardUnreadable(ctx)
+}
+
+// discardUnreadable removes a backup whose manifest is damaged, once it is older than all that are kept. The recorder
+// cannot tell what such a backup needs, and prunes none of the log while it lies there.
+func (t ScheduledRun) discardUnreadable(ctx context.Context) error {
+	all, err := t.store().List()
+	for _, e := range slices.Backward(all) {
+		if e.Err == nil || !backup.IsName(e.Name()) {
+			break
+		}
+		if err := t.store().Discard(e); err != nil {
+			return fmt.Errorf("prune: %w", err)
+		}
+		phase.Tell(ctx, "removed "+e.Path+": its manifest is invalid, and it is older than the backups to keep")
+	}
+	return err
 }

@@ -2,6 +2,7 @@ package etcdtest
 
 import (
 	"context"
+	"errors"
 	"flag"
 	"fmt"
 	"maps"
@@ -260,7 +261,11 @@ func (p *protected) restored(place int) int64 {
 	defer log.Close()
 	log.Add(bg, p.locations(place))
 	e, err := log.Salvage(bg, p.t.TempDir())
-	if err != nil {
+	if errors.Is(err, snapshot.ErrNoLog) { // a restore then takes a backup as it is
+		proof, _ := snapshot.ProvePlace(bg, "prod", p.locations(place), snapshot.ProofOptions{LogOptions: p.logOptions()})
+		e = proof.Backup
+	}
+	if e.Path == "" {
 		return 0
 	}
 	revision := e.Manifest.Snapshot.Revision

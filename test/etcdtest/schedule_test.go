@@ -286,3 +286,25 @@ func TestAFrozenMasterLosesItsTurn(t *testing.T) {
 		t.Errorf("a turn on what was seen before the record: %v", err)
 	}
 }
+
+func TestABackupWithADamagedManifestExpiresToo(t *testing.T) {
+	t.Parallel()
+	c := Start(t, 1)
+	c.Ready(c.Connect())
+	c.history(t, false)
+	s := scheduleOf(t, c)
+	var paths []string
+	for i := range 5 {
+		outcome, err := s.take("cp-1")
+		if paths = append(paths, strings.TrimPrefix(outcome, "made ")); err != nil {
+			t.Fatal(err)
+		}
+		if i == 1 {
+			halve(filepath.Join(paths[1], backup.ManifestFile))
+		}
+		if _, err := os.Stat(paths[min(i, 1)]); (err == nil) != (i < 3) { // it goes with the intact one before it
+			t.Errorf("after backup %d: %v", i+1, err)
+		}
+		s.now = s.now.Add(2 * s.every)
+	}
+}
