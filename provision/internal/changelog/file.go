@@ -98,6 +98,10 @@ func parseFile(h History, file string, size int64) (File, bool) {
 
 // List returns the files of all histories of a cluster.
 func List(ctx context.Context, at Lister, cluster string) ([]File, error) {
+	return listHistories(ctx, at, cluster, func(History) bool { return true })
+}
+
+func listHistories(ctx context.Context, at Lister, cluster string, wanted func(History) bool) ([]File, error) {
 	dirs, err := at.ListSizes(ctx, path.Join(cluster, logDir))
 	if err != nil {
 		return nil, err
@@ -105,7 +109,7 @@ func List(ctx context.Context, at Lister, cluster string) ([]File, error) {
 	var all []File
 	for _, dir := range slices.Sorted(maps.Keys(dirs)) {
 		name, _, _ := strings.Cut(dir, ".") // a log that was moved aside has a suffix
-		if !strings.Contains(name, "-") {
+		if !strings.Contains(name, "-") || !wanted(History(name)) {
 			continue
 		}
 		files, err := listDir(ctx, at, path.Join(cluster, logDir, dir), History(name), 0)

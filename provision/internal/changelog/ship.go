@@ -121,7 +121,7 @@ func (s *shipper) whole(ctx context.Context, h History, after int64) ([]File, er
 	return slices.DeleteFunc(own, isCut), err
 }
 
-// pruneRemote prunes only this history. Another one may belong to a cluster that still runs.
+// pruneRemote prunes only this etcd cluster's log, also that under its former CAs. Another cluster may still run.
 func (s *shipper) pruneRemote(ctx context.Context, now recording) (time.Duration, error) {
 	ctx, cancel := context.WithTimeout(ctx, pruneIntervals*defaultInterval)
 	defer cancel()
@@ -130,7 +130,7 @@ func (s *shipper) pruneRemote(ctx context.Context, now recording) (time.Duration
 		return 0, err
 	}
 	defer at.Close()
-	files, err := listAfter(ctx, at, s.Cluster, now.history, 0)
+	files, err := listHistories(ctx, at, s.Cluster, func(h History) bool { return h.ClusterID() == now.history.ClusterID() })
 	if err != nil {
 		return 0, err
 	}

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 	"testing"
@@ -256,4 +257,19 @@ func TestAJoinedFileIsNotSentForWhatWasPruned(t *testing.T) {
 			t.Errorf("with a backup of revision %d, it lacks %+v", revision, got)
 		}
 	}
+}
+
+func TestTheLogUnderFormerCAsIsPrunedWithItsBackups(t *testing.T) {
+	withMasters(t, "and that of another cluster is not", func(t *testing.T, m *masters) {
+		then := time.Now().Add(-48 * time.Hour)
+		former, other := newFile("prod", NewHistory(0xa, "old"), 2, 9, then, 1), newFile("prod", NewHistory(0xb, "ca"), 2, 9, then, 1)
+		m.there.files[former.Path], m.there.files[other.Path] = []byte{0}, []byte{0}
+		m.start(0)
+		m.record(2 * time.Minute)
+		m.there.with(func() {
+			if m.there.files[former.Path] != nil || m.there.files[other.Path] == nil {
+				t.Errorf("the destination has %q", slices.Sorted(maps.Keys(m.there.files)))
+			}
+		})
+	})
 }
