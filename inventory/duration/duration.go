@@ -28,7 +28,7 @@ var part = regexp.MustCompile(`^(\d+\.?\d*|\.\d+) *([a-zµμ]+) *`)
 
 // unit is a multiple of one of Go's units.
 type unit struct {
-	times time.Duration
+	times int64
 	of    string
 }
 
@@ -58,10 +58,10 @@ func Parse(text string) (time.Duration, error) {
 			return 0, ErrSyntax
 		}
 		d, err := time.ParseDuration(found[1] + u.of) // the pattern leaves only an overflow to fail on
-		if err != nil || d > (math.MaxInt64-sum)/u.times {
+		if err != nil || d > (math.MaxInt64-sum)/time.Duration(u.times) {
 			return 0, ErrTooLong
 		}
-		sum += d * u.times
+		sum += time.Duration(int64(d) * u.times)
 		if left = left[len(found[0]):]; left == "" {
 			return sum, nil
 		}

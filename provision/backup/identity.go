@@ -21,7 +21,7 @@ type Identity struct{ keys []string } // sorted
 
 // NewIdentity generates an identity.
 func NewIdentity() (Identity, error) {
-	classic, err := age.GenerateX25519Identity()
+	classic, err := age.GenerateX25519Identity() //nolint:staticcheck // it is used only beside a classic recipient
 	if err != nil {
 		return Identity{}, err
 	}

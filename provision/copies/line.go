@@ -85,7 +85,7 @@ func (t *trackingReader) Read(p []byte) (n int, err error) {
 	if n > 0 && t.progress != nil {
 		t.progress()
 	}
-	if err != nil && err != io.EOF {
+	if err != nil && !errors.Is(err, io.EOF) {
 		t.err = err
 	}
 	return n, err

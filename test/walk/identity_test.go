@@ -239,7 +239,7 @@ func TestEveryBackupHasItsKeys(t *testing.T) {
 			}
 		}},
 		{"recipients of both kinds, and the example's", threeMasters, func(t *testing.T, o *Operator) {
-			classic, _ := age.GenerateX25519Identity()
+			classic, _ := age.GenerateX25519Identity() //nolint:staticcheck // users have such keys
 			hybrid, _ := age.GenerateHybridIdentity()
 			o.Edit(func(c *inventory.Cluster) {
 				c.Spec.Backup.Recipients = []string{classic.Recipient().String(), backup.ExampleRecipient, hybrid.Recipient().String()}

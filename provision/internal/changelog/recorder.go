@@ -69,8 +69,8 @@ func (r *Recorder) Run(ctx context.Context) {
 	for i, to := range r.Destinations {
 		all.Go(func() { (&shipper{Recorder: r, to: to, index: i}).run(ctx) })
 	}
-	all.Go(func() { r.every(ctx, joinIntervals, r.keepUp) })
-	all.Go(func() { r.every(ctx, cutIntervals, r.removeCut) })
+	all.Go(func() { every(ctx, joinIntervals*r.Interval, r.keepUp) })
+	all.Go(func() { every(ctx, cutIntervals*r.Interval, r.removeCut) })
 	for ctx.Err() == nil {
 		r.alive()
 		err := r.record(ctx)
@@ -88,8 +88,8 @@ func (r *Recorder) alive() {
 	}
 }
 
-func (r *Recorder) every(ctx context.Context, intervals time.Duration, do func(context.Context)) {
-	for pause(ctx, intervals*r.Interval); ctx.Err() == nil; pause(ctx, intervals*r.Interval) {
+func every(ctx context.Context, period time.Duration, do func(context.Context)) {
+	for pause(ctx, period); ctx.Err() == nil; pause(ctx, period) {
 		do(ctx)
 	}
 }

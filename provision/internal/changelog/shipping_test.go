@@ -58,7 +58,7 @@ func TestWhatADestinationLosesIsSentAgain(t *testing.T) {
 			withMasters(t, fmt.Sprint(loss, ", by master ", rank), func(t *testing.T, m *masters) {
 				m.start(rank)
 				m.save(burstBytes)
-				m.record(m.all[rank].Interval*map[int]time.Duration{0: healIntervals, 2: healIntervalsOthers}[rank] + 10*time.Second) // just after a look
+				m.record(map[int]time.Duration{0: healIntervals * defaultInterval, 2: healIntervalsOthers * defaultInterval}[rank] + 10*time.Second) // just after a look
 				had, one := m.there.reach(m.base), m.there.listed()[0].Path
 				m.there.with(func() { lose(m.there.files, one) })
 				if m.there.reach(m.base) >= had {
