@@ -3,6 +3,8 @@ package weight
 import (
 	"context"
 	"fmt"
+	"sync"
+	"time"
 
 	clientv3 "go.etcd.io/etcd/client/v3"
 	"golang.org/x/sync/errgroup"
@@ -40,6 +42,38 @@ func Churn(ctx context.Context, l *lab.Lab, masters []string, changes int) (revi
 		return 0, fmt.Errorf("weight: read the revision: %w", err)
 	}
 	return now.Header.Revision, nil
+}
+
+// SlowestWrite changes a key outside /registry at a steady rate while work runs, and returns the longest time that a write took.
+func SlowestWrite(ctx context.Context, l *lab.Lab, masters []string, perSecond int, work func() error) (slowest time.Duration, _ error) {
+	leader, err := dialLeader(ctx, l, masters)
+	if err != nil {
+		return 0, fmt.Errorf("weight: %w", err)
+	}
+	defer func() { _ = leader.Close() }()
+	var all errgroup.Group
+	var timing sync.Mutex
+	worked := make(chan struct{})
+	all.Go(func() error {
+		defer close(worked)
+		return work()
+	})
+	for tick := time.Tick(time.Second / time.Duration(perSecond)); ; {
+		select {
+		case <-worked:
+			err := all.Wait()
+			return slowest, err
+		case <-tick:
+		}
+		all.Go(func() error {
+			began := time.Now()
+			err := commit(ctx, leader, clientv3.OpPut("/churn/0", string(content(churnedBytes))))
+			timing.Lock()
+			defer timing.Unlock()
+			slowest = max(slowest, time.Since(began))
+			return err
+		})
+	}
 }
 
 // Compact drops the history before a revision, as the API server does within ten minutes.
