@@ -34,11 +34,17 @@ func TestBackupFreesSpaceOnAFullDisk(t *testing.T) {
 	c := Start(t, 1)
 	m := c.Connect()
 	c.Ready(m)
-	c.history(t, false)
-	for i := range 4 { // so that the database outweighs the margin of a backup's estimate
-		if _, err := c.client(t).Put(bg, fmt.Sprint("/large/", i), strings.Repeat("x", 1<<20)); err != nil {
+	// The database must outweigh the margin of a backup's estimate, and keep its size. A write beside a large value would
+	// copy that value's page, so small ones follow them.
+	client := c.client(t)
+	for i := range 48 {
+		if _, err := client.Put(bg, fmt.Sprint("/large/", i), strings.Repeat("x", 1<<18)); err != nil {
 			t.Fatal(err)
 		}
+	}
+	c.history(t, false)
+	if _, err := client.Defragment(bg, c.Members[0].ClientURL); err != nil {
+		t.Fatal(err)
 	}
 	for _, row := range []struct {
 		name        string
