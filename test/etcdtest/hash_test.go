@@ -22,6 +22,10 @@ func TestALargeDatabaseIsHashedUpToTheWantedSize(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
+	// etcd saves its writes in batches, and the size lacks the last one until something forces it out.
+	if _, err := client.Defragment(t.Context(), c.Members[0].ClientURL); err != nil {
+		t.Fatal(err)
+	}
 	v, err := m.Gate(t.Context(), quorum.Want{Voters: 1, AllHealthy: true, Hash: true}, time.Minute)
 	if err != nil || v.LargestDatabase() <= etcd.SmallDatabase {
 		t.Fatalf("the database has %d bytes: %v", v.LargestDatabase(), err)
