@@ -24,8 +24,8 @@ import (
 	"github.com/ha-install/ha-install/inventory"
 	"github.com/ha-install/ha-install/inventory/redact"
 	"github.com/ha-install/ha-install/provision/backup"
-	"github.com/ha-install/ha-install/provision/host"
 	"github.com/ha-install/ha-install/provision/phase"
+	"github.com/ha-install/ha-install/provision/shell"
 	"github.com/ha-install/ha-install/provision/sshconn"
 )
 
@@ -99,7 +99,7 @@ func resumeCommand(args []string) string {
 			kept = append(kept, args[i])
 		}
 	}
-	return host.Quote(kept)
+	return shell.Quote(kept)
 }
 
 // Commands returns the tree of verbs, from which a release makes man pages and completions.

@@ -3,7 +3,7 @@ package cli
 import (
 	"strings"
 
-	"github.com/ha-install/ha-install/provision/host"
+	"github.com/ha-install/ha-install/provision/shell"
 )
 
 // Path prints a file's path as an argument of an advised command.
@@ -11,5 +11,5 @@ func Path(file string) string {
 	if len(file) > 1 && strings.HasPrefix(file, "-") { // it would be taken for a flag
 		file = "./" + file
 	}
-	return host.Quote([]string{file})
+	return shell.Quote([]string{file})
 }

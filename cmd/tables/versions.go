@@ -9,7 +9,7 @@ import (
 
 	"github.com/ha-install/ha-install/cmd/format"
 	"github.com/ha-install/ha-install/inventory"
-	"github.com/ha-install/ha-install/provision/host"
+	"github.com/ha-install/ha-install/provision/shell"
 	"github.com/ha-install/ha-install/provision/status"
 	"github.com/ha-install/ha-install/provision/upstream"
 	"github.com/ha-install/ha-install/provision/versions"
@@ -64,7 +64,7 @@ func RenderVersions(out io.Writer, v status.Versions, file string) error {
 	}
 	next := ""
 	if v.Next != "" {
-		next = ": " + host.Quote([]string{"ha-install", v.Next, file})
+		next = ": " + shell.Quote([]string{"ha-install", v.Next, file})
 	}
 	_, err := fmt.Fprintf(out, "\n%s%s\n", v.Summary, next)
 	return err

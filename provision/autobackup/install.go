@@ -8,10 +8,10 @@ import (
 	"github.com/ha-install/ha-install/inventory"
 	"github.com/ha-install/ha-install/provision/failure"
 	"github.com/ha-install/ha-install/provision/internal/declared"
-	"github.com/ha-install/ha-install/provision/internal/steps"
 	"github.com/ha-install/ha-install/provision/node"
 	"github.com/ha-install/ha-install/provision/phase"
 	"github.com/ha-install/ha-install/provision/session"
+	"github.com/ha-install/ha-install/provision/system"
 	"github.com/ha-install/ha-install/templates"
 )
 
@@ -91,7 +91,7 @@ func (l Lacks) SendProgram(k *node.Kit, ih inventory.Host) []phase.Phase {
 func startFirstBackup(k *node.Kit, ih inventory.Host) phase.Phase {
 	return phase.Phase{
 		Name: "first-backup", Host: ih.Name,
-		Do:      steps.Run(k.On(ih.Name), "systemctl", "start", "--no-block", templates.BackupService),
+		Do:      system.Running(k.On(ih.Name), "systemctl", "start", "--no-block", templates.BackupService),
 		Explain: phase.Explains(phase.Change{Kind: phase.ChangeRun, Name: templates.BackupService, Text: "runs now, so that one of the masters takes the first backup"}),
 	}
 }

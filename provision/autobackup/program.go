@@ -22,6 +22,7 @@ import (
 	"github.com/ha-install/ha-install/provision/hostfiles"
 	"github.com/ha-install/ha-install/provision/phase"
 	"github.com/ha-install/ha-install/provision/session"
+	"github.com/ha-install/ha-install/provision/shell"
 	"github.com/ha-install/ha-install/templates"
 )
 
@@ -214,7 +215,7 @@ var tagged = regexp.MustCompile(`^v\d+\.\d+\.\d+(-[0-9A-Za-z.]+)?$`)
 // buildCommand returns a command that writes this release's static build to a file. go install cannot choose the
 // file of a cross build, so go run hands the program to cp instead of starting it.
 func buildCommand(own, release, arch, to string) string {
-	env, to := "CGO_ENABLED=0 GOOS=linux GOARCH="+arch, host.Quote([]string{to})
+	env, to := "CGO_ENABLED=0 GOOS=linux GOARCH="+arch, shell.Quote([]string{to})
 	info, err := buildinfo.ReadFile(own)
 	if fetched := err == nil && info.Main.Sum != ""; fetched || tagged.MatchString(release) {
 		return fmt.Sprintf("%s go run -exec cp github.com/ha-install/ha-install/cmd/ha-install@%s %s", env, release, to)

@@ -6,7 +6,6 @@ import (
 	"slices"
 
 	"github.com/ha-install/ha-install/inventory"
-	"github.com/ha-install/ha-install/provision/internal/steps"
 	"github.com/ha-install/ha-install/provision/node"
 	"github.com/ha-install/ha-install/provision/phase"
 	"github.com/ha-install/ha-install/provision/session"
@@ -40,7 +39,7 @@ func suspendKeepalived(s *session.Session, ih, holder inventory.Host) phase.Phas
 		},
 		Needs: []phase.Check{vipNotMovedTo(s, ih, holder)},
 		// Disabled, too: it must not announce the old ID again when the host reboots.
-		Do: steps.Run(s.On(ih.Name), "systemctl", "disable", "--now", "keepalived.service"),
+		Do: system.Running(s.On(ih.Name), "systemctl", "disable", "--now", "keepalived.service"),
 		Explain: func(context.Context) ([]phase.Change, error) {
 			what := "router ID"
 			if s.Cluster.Former() != nil {

@@ -192,6 +192,14 @@ func (b *Bundle) Images(role inventory.Role) []string {
 	return refs
 }
 
+// WorkerImages returns the images that every node gets. It is nil only for a nil bundle.
+func (b *Bundle) WorkerImages() []string {
+	if b == nil {
+		return nil
+	}
+	return append([]string{}, b.Images(inventory.RoleWorker)...)
+}
+
 // Probe returns the reference of the image with PurposeProbe; ok is false when
 // the bundle has none.
 func (b *Bundle) Probe() (ref string, ok bool) {

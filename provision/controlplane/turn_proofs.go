@@ -17,6 +17,7 @@ import (
 	"github.com/ha-install/ha-install/provision/phase"
 	"github.com/ha-install/ha-install/provision/quorum"
 	"github.com/ha-install/ha-install/provision/session"
+	"github.com/ha-install/ha-install/provision/shell"
 	"github.com/ha-install/ha-install/templates/timing"
 )
 
@@ -128,7 +129,7 @@ func refuseStrays(ctx context.Context, s *session.Session, masters ...inventory.
 		return phase.Final(&failure.ConflictError{
 			What: ih.Name + ": a second manifest defines a control plane component: " + strings.Join(m.Strays, ", "),
 			Why:  "the kubelet reads every file of that directory, whatever its ending, and may run the copy after a restart",
-			Run: "on " + ih.Name + ": " + host.Quote(slices.Concat([]string{"sudo", "mv", "--backup=numbered"}, m.Strays, []string{"/etc/kubernetes/"})) +
+			Run: "on " + ih.Name + ": " + shell.Quote(slices.Concat([]string{"sudo", "mv", "--backup=numbered"}, m.Strays, []string{"/etc/kubernetes/"})) +
 				"; do one master at a time, as the kubelet may restart that component; then the same command again",
 		})
 	})

@@ -10,12 +10,12 @@ import (
 	"github.com/ha-install/ha-install/provision/controlplane"
 	"github.com/ha-install/ha-install/provision/gate"
 	"github.com/ha-install/ha-install/provision/internal/gatekeeper"
-	"github.com/ha-install/ha-install/provision/internal/steps"
 	"github.com/ha-install/ha-install/provision/kube"
 	"github.com/ha-install/ha-install/provision/kubehost"
 	"github.com/ha-install/ha-install/provision/layout"
 	"github.com/ha-install/ha-install/provision/phase"
 	"github.com/ha-install/ha-install/provision/state"
+	"github.com/ha-install/ha-install/provision/system"
 	"github.com/ha-install/ha-install/templates/kubeadm"
 	"github.com/ha-install/ha-install/templates/timing"
 )
@@ -168,7 +168,7 @@ func (r *Rebuild) startComponents(name string, ih inventory.Host, running phase.
 func (r *Rebuild) RestartKubelet(ih inventory.Host) phase.Phase {
 	return phase.Phase{
 		Name: "restart-kubelet", Host: ih.Name,
-		Do:   steps.Run(r.On(ih.Name), "systemctl", "restart", "kubelet.service"),
+		Do:   system.Running(r.On(ih.Name), "systemctl", "restart", "kubelet.service"),
 		Gate: []phase.Check{gate.KubeletHealthy(r.Session, ih)},
 		Explain: phase.Explains(phase.Change{
 			Kind: phase.ChangeRestart, Name: "kubelet",

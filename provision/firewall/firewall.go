@@ -11,6 +11,7 @@ import (
 
 	"github.com/ha-install/ha-install/inventory"
 	"github.com/ha-install/ha-install/provision/host"
+	"github.com/ha-install/ha-install/provision/shell"
 )
 
 // Phase names the step that makes a Change, and its record of pending reloads.
@@ -33,7 +34,7 @@ func (c Change) ByHand() string {
 	}
 	var lines []string
 	for _, argv := range c.Commands {
-		lines = append(lines, host.Quote(argv))
+		lines = append(lines, shell.Quote(argv))
 	}
 	return "run as root: " + strings.Join(lines, "; ")
 }

@@ -10,6 +10,7 @@ import (
 
 	"github.com/ha-install/ha-install/inventory"
 	"github.com/ha-install/ha-install/provision/host"
+	"github.com/ha-install/ha-install/provision/shell"
 	"github.com/ha-install/ha-install/test/golden"
 )
 
@@ -91,7 +92,7 @@ func TestMissing(t *testing.T) {
 				text = fmt.Appendf(text, "== %s\n%s", f.Path, f.Content)
 			}
 			for _, argv := range change.Commands {
-				text = fmt.Appendln(text, host.Quote(argv))
+				text = fmt.Appendln(text, shell.Quote(argv))
 			}
 			if !row.whole {
 				golden.Check(t, row.name+".txt", text)

@@ -6,7 +6,7 @@ import (
 	"testing"
 
 	"github.com/ha-install/ha-install/inventory"
-	"github.com/ha-install/ha-install/provision/host"
+	"github.com/ha-install/ha-install/provision/shell"
 	"github.com/ha-install/ha-install/test/clusters"
 	"github.com/ha-install/ha-install/test/golden"
 )
@@ -39,7 +39,7 @@ func TestMissingForIPv6(t *testing.T) {
 			text = fmt.Appendf(text, "== %s\n%s", f.Path, f.Content)
 		}
 		for _, argv := range change.Commands {
-			text = fmt.Appendln(text, host.Quote(argv))
+			text = fmt.Appendln(text, shell.Quote(argv))
 		}
 		golden.Check(t, active+"-dual-stack.txt", text)
 	}

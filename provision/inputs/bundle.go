@@ -68,7 +68,7 @@ func OpenBundle(s *session.Session) (*bundle.Bundle, error) {
 		b.Close()
 		return nil, fmt.Errorf("the bundle %s holds Kubernetes %s, but the inventory wants %s", spec.Software.Bundle, v, spec.Kubernetes.Version)
 	}
-	if cni := spec.Network.CNI; cni.Plugin == inventory.CNIFlannel && cni.NetworkPolicy == inventory.NetworkPolicyEnforce && netpolicy.Image(cni, b) == "" {
+	if cni := spec.Network.CNI; cni.Plugin == inventory.CNIFlannel && cni.NetworkPolicy == inventory.NetworkPolicyEnforce && netpolicy.Image(cni, b.WorkerImages()) == "" {
 		b.Close()
 		return nil, inventory.Join(s.Cluster.Issue("spec.network.cni.networkPolicy", "the bundle has no kube-router image to enforce policies", "make a new one: ha-install bundle create"))
 	}

@@ -7,7 +7,6 @@ import (
 	"strings"
 
 	"github.com/ha-install/ha-install/inventory"
-	"github.com/ha-install/ha-install/provision/bundle"
 )
 
 // Name is that of the DaemonSet, its ServiceAccount and its role.
@@ -16,16 +15,16 @@ const Name = "kube-router-firewall"
 // upstreamImage is for hosts that pull their images.
 const upstreamImage = "cloudnativelabs/kube-router:v2.11.1"
 
-// Image returns the firewall's image, or "" when there is none. b is nil for
+// Image returns the firewall's image among a bundle's, or "" when there is none. bundled is nil for
 // installed software. Those hosts may have no registry, so they pull only on request.
-func Image(cni inventory.CNI, b *bundle.Bundle) string {
-	if b == nil {
+func Image(cni inventory.CNI, bundled []string) string {
+	if bundled == nil {
 		if cni.NetworkPolicy == inventory.NetworkPolicyEnforce {
 			return upstreamImage
 		}
 		return ""
 	}
-	for _, image := range b.Images(inventory.RoleWorker) {
+	for _, image := range bundled {
 		if strings.HasPrefix(path.Base(image), "kube-router:") {
 			return image
 		}

@@ -5,10 +5,10 @@ import (
 
 	"github.com/ha-install/ha-install/inventory"
 	"github.com/ha-install/ha-install/provision/firewall"
-	"github.com/ha-install/ha-install/provision/host"
 	"github.com/ha-install/ha-install/provision/internal/declared"
 	"github.com/ha-install/ha-install/provision/internal/steps"
 	"github.com/ha-install/ha-install/provision/phase"
+	"github.com/ha-install/ha-install/provision/shell"
 	"github.com/ha-install/ha-install/provision/system"
 )
 
@@ -33,7 +33,7 @@ func openFirewall(k *Kit, ih inventory.Host) phase.Phase {
 		Explain: func(ctx context.Context, missing firewall.Change) ([]phase.Change, error) {
 			explained, err := ExplainFiles(ctx, k, h, missing.Files)
 			for _, argv := range missing.Commands {
-				explained = append(explained, phase.Change{Kind: phase.ChangeReload, Name: "the firewall", Text: host.Quote(argv)})
+				explained = append(explained, phase.Change{Kind: phase.ChangeReload, Name: "the firewall", Text: shell.Quote(argv)})
 			}
 			return explained, err
 		},

@@ -15,6 +15,7 @@ import (
 	"github.com/ha-install/ha-install/provision/phase"
 	"github.com/ha-install/ha-install/provision/session"
 	"github.com/ha-install/ha-install/provision/state"
+	"github.com/ha-install/ha-install/provision/system"
 	"github.com/ha-install/ha-install/templates"
 )
 
@@ -95,5 +96,5 @@ func removeIdentity(ctx context.Context, k *Kit, h host.Host) error {
 	if backup.KeychainOf(ctx) != nil && !k.KeepIdentity(ctx, held, phase.Teller(ctx)) {
 		return hostfiles.MoveAside(ctx, h, backup.IdentityPath)
 	}
-	return steps.Run(h, "rm", "-f", backup.IdentityPath)(ctx)
+	return system.Running(h, "rm", "-f", backup.IdentityPath)(ctx)
 }

@@ -69,7 +69,7 @@ func RunPreflight(ctx context.Context, s *session.Session, software *bundle.Bund
 		}
 	}
 	cni := s.Cluster.Spec.Network.CNI
-	firewall := netpolicy.Image(cni, software)
+	firewall := netpolicy.Image(cni, software.WorkerImages())
 	if s.Cluster.Spec.Software.Source == inventory.SourceUpstream { // each host gets what it needs
 		options.Packages, options.Distributions, options.Architectures, firewall = true, nil, nil, upstream.KubeRouterImage
 	}

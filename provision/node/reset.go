@@ -10,7 +10,6 @@ import (
 	"github.com/ha-install/ha-install/provision/hostfiles"
 	"github.com/ha-install/ha-install/provision/internal/declared"
 	"github.com/ha-install/ha-install/provision/internal/hostio"
-	"github.com/ha-install/ha-install/provision/internal/steps"
 	"github.com/ha-install/ha-install/provision/layout"
 	"github.com/ha-install/ha-install/provision/phase"
 	"github.com/ha-install/ha-install/provision/system"
@@ -62,7 +61,7 @@ func Reset(k *Kit, ih inventory.Host) phase.Phase {
 func Unmark(k *Kit, ih inventory.Host) phase.Phase {
 	return phase.Phase{
 		Name: "disown", Host: ih.Name,
-		Do: steps.Run(k.On(ih.Name),
+		Do: system.Running(k.On(ih.Name),
 			"rm", "-rf", layout.MarkerFile, layout.StateDir+"/kubeadm",
 			layout.StateDir+"/manifests", layout.StateDir+"/owed", layout.RestoreFile,
 			layout.RestoreDir,

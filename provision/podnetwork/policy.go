@@ -26,7 +26,7 @@ type policyStep struct {
 // ReconcilePolicy must run before a new cluster is marked as established. A
 // resumed run could not tell it from an old cluster afterwards.
 func ReconcilePolicy(k *node.Kit, newCluster bool) phase.Phase {
-	p := policyStep{k.Session, netpolicy.State{New: newCluster, Image: netpolicy.Image(k.Cluster.Spec.Network.CNI, k.Bundle)}}
+	p := policyStep{k.Session, netpolicy.State{New: newCluster, Image: netpolicy.Image(k.Cluster.Spec.Network.CNI, k.Bundle.WorkerImages())}}
 	return phase.Phase{Name: "network-policy", Done: p.done, Do: k.WithAPI(p.do), After: []string{"init"}, Explain: p.explain, Foresee: p.predict}
 }
 

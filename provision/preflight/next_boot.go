@@ -8,6 +8,7 @@ import (
 	"github.com/ha-install/ha-install/inventory"
 	"github.com/ha-install/ha-install/provision/host"
 	"github.com/ha-install/ha-install/provision/hostfacts"
+	"github.com/ha-install/ha-install/provision/shell"
 )
 
 // BootFault is something that works on a node now, and that its next boot would break.
@@ -61,5 +62,5 @@ func swapOffCommand(sources []string) string {
 			mask = append(mask, source)
 		}
 	}
-	return host.Quote(mask) + more
+	return shell.Quote(mask) + more
 }

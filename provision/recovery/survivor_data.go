@@ -15,12 +15,12 @@ import (
 	"github.com/ha-install/ha-install/provision/etcddata"
 	"github.com/ha-install/ha-install/provision/failure"
 	"github.com/ha-install/ha-install/provision/internal/ferry"
-	"github.com/ha-install/ha-install/provision/internal/steps"
 	"github.com/ha-install/ha-install/provision/kubehost"
 	"github.com/ha-install/ha-install/provision/layout"
 	"github.com/ha-install/ha-install/provision/phase"
 	"github.com/ha-install/ha-install/provision/quorum"
 	"github.com/ha-install/ha-install/provision/snapshot"
+	"github.com/ha-install/ha-install/provision/system"
 )
 
 // An etcd that has had no quorum since it started answers no client. This happens when
@@ -245,7 +245,7 @@ func (rc *recovery) removeOfflineSnapshots() []phase.Stage {
 	return []phase.Stage{phase.InParallel(rc.unresponsive(), func(ih inventory.Host) phase.Phase {
 		return phase.Phase{
 			Name: "forget-read", Host: ih.Name,
-			Do:      steps.Run(rc.On(ih.Name), "rm", "-rf", offlineDir),
+			Do:      system.Running(rc.On(ih.Name), "rm", "-rf", offlineDir),
 			Explain: phase.Explains(phase.Change{Kind: phase.ChangeClean, Name: offlineDir, Text: "the copy's snapshot, which is in a backup by then"}),
 		}
 	})}

@@ -13,11 +13,11 @@ import (
 	"github.com/ha-install/ha-install/provision/internal/hostio"
 	"github.com/ha-install/ha-install/provision/internal/keep"
 	"github.com/ha-install/ha-install/provision/internal/rejoin"
-	"github.com/ha-install/ha-install/provision/internal/steps"
 	"github.com/ha-install/ha-install/provision/layout"
 	"github.com/ha-install/ha-install/provision/node"
 	"github.com/ha-install/ha-install/provision/phase"
 	"github.com/ha-install/ha-install/provision/state"
+	"github.com/ha-install/ha-install/provision/system"
 	"github.com/ha-install/ha-install/templates/timing"
 )
 
@@ -130,7 +130,7 @@ func (r *rotation) tidy(ih inventory.Host) phase.Phase {
 	h := r.On(ih.Name)
 	return phase.Phase{
 		Name: "tidy", Host: ih.Name,
-		Do:      steps.Run(h, "rm", "-f", BothCAsFile, layout.RotationFile),
+		Do:      system.Running(h, "rm", "-f", BothCAsFile, layout.RotationFile),
 		Explain: phase.Explains(phase.Change{Kind: phase.ChangeClean, Name: BothCAsFile}, phase.Change{Kind: phase.ChangeClean, Name: layout.RotationFile}),
 	}
 }

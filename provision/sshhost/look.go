@@ -15,6 +15,7 @@ import (
 	"github.com/ha-install/ha-install/provision/host"
 	"github.com/ha-install/ha-install/provision/internal/look"
 	"github.com/ha-install/ha-install/provision/phase"
+	"github.com/ha-install/ha-install/provision/shell"
 )
 
 //go:embed scripts/look.sh
@@ -111,9 +112,9 @@ var ownShell = regexp.MustCompile(`\$\{?[0$]|PPID`)
 // most of what a look costs a host.
 func lookLine(argv []string) string {
 	if len(argv) < 4 || argv[0] != "sh" || argv[1] != "-c" || ownShell.MatchString(argv[2]) {
-		return host.Quote(argv)
+		return shell.Quote(argv)
 	}
-	return "(" + host.Quote(append([]string{"set", "--"}, argv[4:]...)) + "\n" + argv[2] + "\n)"
+	return "(" + shell.Quote(append([]string{"set", "--"}, argv[4:]...)) + "\n" + argv[2] + "\n)"
 }
 
 // splitContents cuts cat's output by the files' sizes. The sums leave out those that a write has shifted.

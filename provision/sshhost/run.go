@@ -15,6 +15,7 @@ import (
 
 	"github.com/ha-install/ha-install/provision/host"
 	"github.com/ha-install/ha-install/provision/phase"
+	"github.com/ha-install/ha-install/provision/shell"
 	"github.com/ha-install/ha-install/provision/sshconn"
 )
 
@@ -153,7 +154,7 @@ func withEnv(argv []string, env map[string]string, settings ...string) (string, 
 			return "", errors.New("an argument holds a NUL byte")
 		}
 	}
-	return host.Quote(full), nil
+	return shell.Quote(full), nil
 }
 
 // exec runs one command on the connection and waits for it. Cancelling ctx closes the session.

@@ -21,6 +21,11 @@ func RunAll(ctx context.Context, h host.Host, commands ...[]string) error {
 	return nil
 }
 
+// Running returns a step's Do that runs one command.
+func Running(h host.Host, argv ...string) func(context.Context) error {
+	return func(ctx context.Context) error { return RunAll(ctx, h, argv) }
+}
+
 // UnitActive reports whether a systemd unit is active or reloading.
 func UnitActive(ctx context.Context, h host.Reader, unit string) (bool, error) {
 	out, err := h.Query(ctx, "systemctl", "show", "--property", "ActiveState", "--value", unit)

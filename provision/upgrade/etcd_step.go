@@ -13,10 +13,10 @@ import (
 	"github.com/ha-install/ha-install/provision/controlplane"
 	"github.com/ha-install/ha-install/provision/gate"
 	"github.com/ha-install/ha-install/provision/host"
-	"github.com/ha-install/ha-install/provision/internal/steps"
 	"github.com/ha-install/ha-install/provision/layout"
 	"github.com/ha-install/ha-install/provision/phase"
 	"github.com/ha-install/ha-install/provision/quorum"
+	"github.com/ha-install/ha-install/provision/system"
 )
 
 // The etcd step changes only the image in etcd's manifest. kubeadm's configuration never
@@ -125,7 +125,7 @@ func (u *clusterUpgrade) runsEtcdStep(ih inventory.Host) phase.Check {
 func (u *clusterUpgrade) finishEtcdStep(ih inventory.Host) phase.Phase {
 	return phase.Phase{
 		Name: etcdStepPhase + "-finish", Host: ih.Name,
-		Do:      steps.Run(u.On(ih.Name), "rm", "-f", layout.EtcdStepFile),
+		Do:      system.Running(u.On(ih.Name), "rm", "-f", layout.EtcdStepFile),
 		Explain: phase.Explains(phase.Change{Kind: phase.ChangeClean, Name: layout.EtcdStepFile}),
 	}
 }

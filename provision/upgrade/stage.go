@@ -13,6 +13,7 @@ import (
 	"github.com/ha-install/ha-install/provision/layout"
 	"github.com/ha-install/ha-install/provision/node"
 	"github.com/ha-install/ha-install/provision/phase"
+	"github.com/ha-install/ha-install/provision/system"
 )
 
 const stagingRoot = layout.StateDir + "/staged"
@@ -83,7 +84,7 @@ func (u *clusterUpgrade) removeStaged(ih inventory.Host) phase.Phase {
 			seen, err := h.Stat(ctx, stagingRoot)
 			return len(seen) == 0, err
 		},
-		Do:      steps.Run(h, "rm", "-rf", stagingRoot),
+		Do:      system.Running(h, "rm", "-rf", stagingRoot),
 		After:   []string{"stage"},
 		Explain: phase.Explains(clean),
 		Foresee: steps.Foresees(phase.ToChange, clean),

@@ -59,7 +59,7 @@ var layers = []string{
 	"objects registry debs rpms quorum phase pki certs bundle sftpio sshconfig probe release failure",
 	"download signature sbom distribution provision/internal/podlist",
 	"units provision/internal/parallel provision/internal/update provision/internal/oneshot provision/internal/podstate provision/internal/sums",
-	"provision/internal/diskspace provision/internal/paging",
+	"provision/internal/diskspace provision/internal/paging shell",
 
 	"templates/settings",
 	"templates/kubeadm",

@@ -19,8 +19,8 @@ import (
 	"k8s.io/client-go/kubernetes"
 	"k8s.io/client-go/tools/clientcmd"
 
-	"github.com/ha-install/ha-install/provision/host"
 	"github.com/ha-install/ha-install/provision/layout"
+	shellwords "github.com/ha-install/ha-install/provision/shell"
 	"github.com/ha-install/ha-install/templates"
 )
 
@@ -115,7 +115,7 @@ func makeSecrets(t *testing.T, kubeconfig string) {
 // keyInUse reads every Secret from etcd, and names the one key that has encrypted them all.
 func keyInUse(t *testing.T) string {
 	t.Helper()
-	stored := shell(t, "cp-1", host.Quote(etcdctlArgs("get", "--prefix", "/registry/secrets/"))+" | grep -aoE '^(/registry/secrets/|k8s:enc:secretbox:v1:[^:]+:)'")
+	stored := shell(t, "cp-1", shellwords.Quote(etcdctlArgs("get", "--prefix", "/registry/secrets/"))+" | grep -aoE '^(/registry/secrets/|k8s:enc:secretbox:v1:[^:]+:)'")
 	var names []string
 	for _, found := range regexp.MustCompile(`v1:(.+):`).FindAllStringSubmatch(stored, -1) {
 		names = append(names, found[1])

@@ -11,6 +11,7 @@ import (
 
 	"github.com/ha-install/ha-install/provision/host"
 	"github.com/ha-install/ha-install/provision/node"
+	"github.com/ha-install/ha-install/provision/shell"
 	"github.com/ha-install/ha-install/templates"
 )
 
@@ -99,7 +100,7 @@ func name(argv []string) string {
 	if len(argv) > 2 && argv[0] == "sh" {
 		argv = append([]string{"sh", "..."}, argv[3:]...)
 	}
-	return host.Quote(argv)
+	return shell.Quote(argv)
 }
 
 func (h *Host) run(argv []string, stdin []byte) ([]byte, error) {

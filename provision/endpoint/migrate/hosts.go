@@ -17,12 +17,12 @@ import (
 	"github.com/ha-install/ha-install/provision/internal/hostio"
 	"github.com/ha-install/ha-install/provision/internal/rejoin"
 	"github.com/ha-install/ha-install/provision/internal/repoint"
-	"github.com/ha-install/ha-install/provision/internal/steps"
 	"github.com/ha-install/ha-install/provision/kubehost"
 	"github.com/ha-install/ha-install/provision/layout"
 	"github.com/ha-install/ha-install/provision/phase"
 	"github.com/ha-install/ha-install/provision/session"
 	"github.com/ha-install/ha-install/provision/state"
+	"github.com/ha-install/ha-install/provision/system"
 	"github.com/ha-install/ha-install/templates/timing"
 )
 
@@ -51,7 +51,7 @@ func (m *move) record(name string, stage state.EndpointStage) phase.Stage {
 func (m *move) tidy(ih inventory.Host) phase.Phase {
 	return phase.Phase{
 		Name: "tidy", Host: ih.Name,
-		Do:      steps.Run(m.On(ih.Name), "rm", "-f", layout.EndpointChangeFile),
+		Do:      system.Running(m.On(ih.Name), "rm", "-f", layout.EndpointChangeFile),
 		Explain: phase.Explains(phase.Change{Kind: phase.ChangeClean, Name: layout.EndpointChangeFile}),
 	}
 }

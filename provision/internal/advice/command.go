@@ -5,7 +5,7 @@ package advice
 import (
 	"strings"
 
-	"github.com/ha-install/ha-install/provision/host"
+	"github.com/ha-install/ha-install/provision/shell"
 )
 
 // Inventory is the word that stands for the inventory's path where that is not known.
@@ -70,7 +70,7 @@ func Path(path string) string {
 	return path
 }
 
-func quote(word string) string { return host.Quote([]string{word}) }
+func quote(word string) string { return shell.Quote([]string{word}) }
 
 // list is a slice of strings that can be compared. Each item ends with NUL, which no argument can hold.
 type list string

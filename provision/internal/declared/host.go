@@ -11,6 +11,7 @@ import (
 	"github.com/ha-install/ha-install/provision/hostfiles"
 	"github.com/ha-install/ha-install/provision/kubehost"
 	"github.com/ha-install/ha-install/provision/phase"
+	"github.com/ha-install/ha-install/provision/shell"
 	"github.com/ha-install/ha-install/templates"
 	"github.com/ha-install/ha-install/templates/kubeadm"
 )
@@ -165,7 +166,7 @@ func (h Host) joinedFiles(record string) map[string]string {
 		return map[string]string{
 			kubehost.KubeletConf:   byApply,
 			kubehost.KubeletConfig: byRoot + "touch " + kubehost.KubeletConfig + " && kubeadm upgrade node phase kubelet-config",
-			KubeletFlagsFile:       byRoot + host.Quote([]string{"echo", `KUBELET_KUBEADM_ARGS="` + strings.Join(flags, " ") + `"`}) + " >" + KubeletFlagsFile,
+			KubeletFlagsFile:       byRoot + shell.Quote([]string{"echo", `KUBELET_KUBEADM_ARGS="` + strings.Join(flags, " ") + `"`}) + " >" + KubeletFlagsFile,
 		}
 	}
 	run := func(phase string) string { return "kubeadm init phase " + phase + " --config " + record }

@@ -18,6 +18,7 @@ import (
 	"github.com/ha-install/ha-install/provision/internal/hostio"
 	"github.com/ha-install/ha-install/provision/kubehost"
 	"github.com/ha-install/ha-install/provision/layout"
+	"github.com/ha-install/ha-install/provision/shell"
 	"github.com/ha-install/ha-install/provision/system"
 	"github.com/ha-install/ha-install/templates"
 )
@@ -196,7 +197,7 @@ func (o observed) judge(h Host, item Item) Gap {
 		g.Text = item.Name + " is disabled, and would not start at the next boot"
 	case item.Kind == SwitchKind && o.offAtBoot[item.Name] != "":
 		g.Text = o.offAtBoot[item.Name] + " turns " + item.Name + " off at the next boot, and pods need it"
-		g.Remedy = byRoot + host.Quote([]string{"sed", "-i", "--follow-symlinks", "/^[^#]*" + strings.Split(item.Name, ".")[1] + ".*forward.*= *0/s/^/#/", o.offAtBoot[item.Name]})
+		g.Remedy = byRoot + shell.Quote([]string{"sed", "-i", "--follow-symlinks", "/^[^#]*" + strings.Split(item.Name, ".")[1] + ".*forward.*= *0/s/^/#/", o.offAtBoot[item.Name]})
 	case item.Kind == SwitchKind && slices.Contains(o.off, item.Name):
 		g.Text, g.Vital = item.Name+" is off, and pods need it", false // a boot turns it on
 	}

@@ -19,6 +19,7 @@ import (
 	"github.com/ha-install/ha-install/provision/host"
 	"github.com/ha-install/ha-install/provision/kubehost"
 	"github.com/ha-install/ha-install/provision/phase"
+	"github.com/ha-install/ha-install/provision/shell"
 	"github.com/ha-install/ha-install/templates/timing"
 )
 
@@ -30,7 +31,7 @@ var (
 	SurveyScript string
 	//go:embed measure.sh
 	MeasureScript string
-	InspectScript = "contents=" + host.Quote([]string{contentsProgram}) + "\n" + inspectBody
+	InspectScript = "contents=" + shell.Quote([]string{contentsProgram}) + "\n" + inspectBody
 
 	//go:embed inspect.sh
 	inspectBody string

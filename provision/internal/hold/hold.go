@@ -14,7 +14,6 @@ import (
 	"github.com/ha-install/ha-install/provision/host"
 	"github.com/ha-install/ha-install/provision/internal/gatekeeper"
 	"github.com/ha-install/ha-install/provision/internal/hostio"
-	"github.com/ha-install/ha-install/provision/internal/steps"
 	"github.com/ha-install/ha-install/provision/layout"
 	"github.com/ha-install/ha-install/provision/phase"
 	"github.com/ha-install/ha-install/provision/quorum"
@@ -156,7 +155,7 @@ func Release(s *session.Session, ih inventory.Host, daemon string) phase.Phase {
 func Lift(s *session.Session, ih inventory.Host) phase.Phase {
 	return phase.Phase{
 		Name: "release", Host: ih.Name, Explain: phase.Explains(phase.Change{Kind: phase.ChangeClean, Name: gatekeeper.HoldFile("*")}),
-		Do: steps.Run(s.On(ih.Name), "rm", "-f", gatekeeper.OutOfServiceFile, gatekeeper.HoldFile(Keepalived), gatekeeper.HoldFile(Kubelet)),
+		Do: system.Running(s.On(ih.Name), "rm", "-f", gatekeeper.OutOfServiceFile, gatekeeper.HoldFile(Keepalived), gatekeeper.HoldFile(Kubelet)),
 	}
 }
 

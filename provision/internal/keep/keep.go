@@ -10,10 +10,10 @@ import (
 	"github.com/ha-install/ha-install/provision/host"
 	"github.com/ha-install/ha-install/provision/internal/hostio"
 	"github.com/ha-install/ha-install/provision/internal/onmasters"
-	"github.com/ha-install/ha-install/provision/internal/steps"
 	"github.com/ha-install/ha-install/provision/phase"
 	"github.com/ha-install/ha-install/provision/session"
 	"github.com/ha-install/ha-install/provision/snapshot"
+	"github.com/ha-install/ha-install/provision/system"
 	"github.com/ha-install/ha-install/provision/units"
 	"github.com/ha-install/ha-install/templates"
 )
@@ -53,7 +53,7 @@ func KubernetesDir(h host.Host, to string) phase.Phase {
 	return phase.Phase{
 		Name: "keep", Host: h.Name(),
 		Done: func(ctx context.Context) (bool, error) { return hostio.Exists(ctx, h, to) },
-		Do:   steps.Run(h, "sh", "-c", controlplane.CopyDirScript, "sh", templates.KubernetesDir, to),
+		Do:   system.Running(h, "sh", "-c", controlplane.CopyDirScript, "sh", templates.KubernetesDir, to),
 		Explain: phase.Explains(phase.Change{
 			Kind: phase.ChangeFile, Name: to, New: true, Withheld: phase.WithheldSecret, Text: "a copy of /etc/kubernetes of " + h.Name(),
 		}),

@@ -5,9 +5,7 @@ import (
 	"context"
 	"slices"
 
-	"github.com/ha-install/ha-install/provision/host"
 	"github.com/ha-install/ha-install/provision/phase"
-	"github.com/ha-install/ha-install/provision/system"
 )
 
 // Doing hands a Do or a check what read returns at that moment.
@@ -67,11 +65,6 @@ func Over[T any](p phase.Phase, items Items[T]) phase.Phase {
 			return changes, nil
 		},
 	})
-}
-
-// Run returns the Do of one command.
-func Run(h host.Host, argv ...string) func(context.Context) error {
-	return func(ctx context.Context) error { return system.RunAll(ctx, h, argv) }
 }
 
 // Foresees returns the Foresee of a step whose outcome does not depend on which phases are pending.

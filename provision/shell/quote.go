@@ -1,7 +1,7 @@
-package host
+// Package shell writes arguments as text for a POSIX shell.
+package shell
 
 import (
-	"regexp"
 	"strings"
 )
 
@@ -21,30 +21,6 @@ func Quote(argv []string) string {
 		quoteTo(&b, arg)
 	}
 	return b.String()
-}
-
-// sums matches checksums. Brief hides them: they are long, and may be those of secrets.
-var sums = regexp.MustCompile(`\b[0-9a-f]{64}\b`)
-
-// briefWidth is how many bytes of a command Brief shows.
-const briefWidth = 300
-
-// Brief formats a command on one line, for errors and logs. It shortens a script to its
-// name and arguments, or to its first line.
-func Brief(argv []string) string {
-	if len(argv) > 2 && argv[0] == "sh" && argv[1] == "-c" && strings.Contains(argv[2], "\n") {
-		if len(argv) > 3 {
-			argv = append([]string{"script:"}, argv[3:]...)
-		} else {
-			first, _, _ := strings.Cut(argv[2], "\n")
-			argv = []string{"script:", first, "..."}
-		}
-	}
-	line := sums.ReplaceAllString(strings.ReplaceAll(Quote(argv), "\n", " "), "<sha256>")
-	if len(line) > briefWidth {
-		line = strings.ToValidUTF8(line[:briefWidth], "") + "..."
-	}
-	return line
 }
 
 // quoteTo keeps backslashes out of the single quotes: fish, unlike POSIX,
