@@ -12,7 +12,7 @@ linters:
   exclusions:
     presets: [std-error-handling]
     rules: # older than this release of the check
-      - {path: provision/apply/faults_sim_test.go, text: "SA4006: this value of began"}
+      - {path: provision/workflow/apply/faults_sim_test.go, text: "SA4006: this value of began"}
 issues:
   max-issues-per-linter: 0
   max-same-issues: 0

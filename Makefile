@@ -5,7 +5,7 @@
 SHELL := /bin/bash
 VERSION := $(shell git describe --tags --always --dirty 2>/dev/null || echo development)
 MODULE := github.com/ha-install/ha-install
-LDFLAGS := -s -w -X $(MODULE)/cmd.Version=$(VERSION) -X $(MODULE)/cmd.commit=$(shell git rev-parse HEAD 2>/dev/null)
+LDFLAGS := -s -w -X $(MODULE)/cmd/verb.Version=$(VERSION) -X $(MODULE)/cmd/verb.commit=$(shell git rev-parse HEAD 2>/dev/null)
 # Only code that is newer gets the newer linters.
 LINTED_SINCE := a6eb37d
 export HA_INSTALL_CACHE ?= $(HOME)/.cache/ha-install
@@ -18,14 +18,14 @@ export CGO_ENABLED := 0
 export GOFLAGS := $(strip $(shell PATH=$(PATH) go env GOFLAGS 2>/dev/null) -trimpath '-gcflags=all=-dwarf=false -c=1')
 
 # The browser driver and the terminal emulator are a separate module.
-VIEWERS := test/viewers/tools
+VIEWERS := test/helper/viewers/tools
 # The packages that have tests on the simulator. Those of test/walk run whole sequences of verbs.
-SIMULATED := $(patsubst %/,./%,$(sort $(dir $(wildcard provision/*_sim_test.go provision/*/*_sim_test.go provision/*/*/*_sim_test.go provision/*/*/*/*_sim_test.go))))
+SIMULATED := $(patsubst %/,./%,$(sort $(dir $(shell find provision -name '*_sim_test.go'))))
 SEQUENCES := ./test/walk
 # Go's compiler and analyzers need up to a third less CPU time if they collect garbage less often.
 LESS_GC := GOGC=400 GOMEMLIMIT=4GiB
 LAB := go run ./test/lab/cmd/lab
-RECORD := go run ./test/record/cmd/record
+RECORD := go run ./test/tool/record/cmd/record
 # Bundles have packages for this machine's distribution, or for these.
 DISTRIBUTIONS ?= $(HA_INSTALL_LAB_DISTRIBUTION)
 
@@ -60,10 +60,10 @@ smoke: program ## Run the program on this machine, without any host
 
 # This only checks types, because cross builds take minutes. test-release links them all.
 cross: go ## Type-check the program for every platform of a release
-	$(LESS_GC) go run -ldflags=-s ./test/typecheck ./cmd/ha-install linux/amd64 linux/arm64 darwin/amd64 darwin/arm64
+	$(LESS_GC) go run -ldflags=-s ./test/tool/typecheck ./cmd/ha-install linux/amd64 linux/arm64 darwin/amd64 darwin/arm64
 
 release: go ## Archives, packages, SBOMs and sums in bin/release; PLATFORMS="linux/amd64 darwin/arm64"
-	go run -ldflags=-s ./test/release $(PLATFORMS)
+	go run -ldflags=-s ./test/tool/release $(PLATFORMS)
 
 COSIGN ?= go run github.com/sigstore/cosign/v3/cmd/cosign@v3.1.7
 sign: go ## Sign the sums in bin/release, by default without a key; SIGN_FLAGS go to cosign
@@ -78,7 +78,7 @@ image: ## A container image of the Linux programs in bin/release; IMAGE=NAME:TAG
 
 test-release: go ## Release the last commit twice, compare, install and run it; needs root; takes PLATFORMS
 	@./test/deps.sh release
-	go test -tags e2e -count=1 -timeout 90m -v ./test/release -platforms '$(PLATFORMS)'
+	go test -tags e2e -count=1 -timeout 90m -v ./test/tool/release -platforms '$(PLATFORMS)'
 
 deps: go ## Install the packages that the tests and the lab use
 	@./test/deps.sh tests lab
@@ -103,14 +103,14 @@ test: go ## Unit, golden, architecture and in-process tests, with a few kills of
 	@./test/deps.sh tests
 	@$(MAKE) --no-print-directory -j2 --output-sync=target test-packages test-workflows
 
-# These tests of provision/copies first compile an S3 server, for longer than most packages run. test-rest has them.
+# These tests of provision/backup/copies first compile an S3 server, for longer than most packages run. test-rest has them.
 WITH_S3 := ^TestS3$$|^TestOfTwoUploadsWithOneName|^TestALateUploadLeaves
 
 # These tests mostly wait for real etcd and sshd processes, so run more packages than
 # cores, slowest first. -s cuts link time by a third, and GOGC=400 by another tenth.
 # Vet is off because make lint runs it, and the two runs would share no results.
 test-packages:
-	GOGC=400 go test -vet=off -ldflags=-s -timeout 60m -skip '$(WITH_S3)' -p $$((2 * $$(nproc))) ./test/etcdtest ./provision/sshhost ./provision/kube ./provision/quorum \
+	GOGC=400 go test -vet=off -ldflags=-s -timeout 60m -skip '$(WITH_S3)' -p $$((2 * $$(nproc))) ./test/etcdtest ./provision/remote/sshhost ./provision/kube ./provision/etcd/quorum \
 		$$(go list ./... | sed 's|^$(MODULE)|.|' | grep -vxF $(addprefix -e ,$(SIMULATED) $(SEQUENCES)))
 
 # The simulator interrupts workflows at cut points and calls, on a fake clock. Print
@@ -139,7 +139,7 @@ test-rest: go ## What make test leaves to CI: more kills, the other faults, the 
 	@echo "the kill points are those of HA_INSTALL_SAMPLE=$(HA_INSTALL_SAMPLE)"
 	@$(call WORKFLOWS,HA_INSTALL_SAMPLE=$(HA_INSTALL_SAMPLE),$(SIMULATED) -run '$(REST)')
 	@$(call WORKFLOWS,HA_INSTALL_SAMPLE=$(HA_INSTALL_SAMPLE),$(SEQUENCES))
-	GOGC=400 go test -vet=off -ldflags=-s -timeout 60m -run '$(WITH_S3)' ./provision/copies
+	GOGC=400 go test -vet=off -ldflags=-s -timeout 60m -run '$(WITH_S3)' ./provision/backup/copies
 
 test-everywhere: ## The simulator's tests, with every workflow killed at every point: minutes
 	@$(call WORKFLOWS,HA_INSTALL_EVERYWHERE=2,$(SIMULATED) $(SEQUENCES))
@@ -150,10 +150,10 @@ walks: go ## Random sequences of verbs and faults on the simulator; WALKS=300 FI
 		-walks $(WALKS) -first $(or $(FIRST),$$(date +%s)) -moves $(or $(MOVES),8)
 
 bundle: deps ## Compile the lab's mirror and a bundle, cached; K8S=v1.36.8 DISTRIBUTIONS="bookworm noble"
-	go run ./test/software $(if $(K8S),-tested 0 -k8s $(K8S)) $(addprefix -distribution ,$(DISTRIBUTIONS))
+	go run ./test/lab/software $(if $(K8S),-tested 0 -k8s $(K8S)) $(addprefix -distribution ,$(DISTRIBUTIONS))
 
 tenants: deps ## Compile the lab's database, its operator and its storage, cached
-	go run ./test/software -tenants
+	go run ./test/lab/software -tenants
 
 lab-up: deps bundle ## Bring up two balancers, three masters and a worker, bare
 	$(LAB) up
@@ -225,17 +225,17 @@ emulator:
 
 .PHONY: newcomer
 newcomer: deps lab-program emulator ## The lab and one master inside an emulated Debian 13, with cgroup v2 and AppArmor
-	bundle=$$(go run ./test/software -distribution trixie) && $(LAB) newcomer "$$bundle"
+	bundle=$$(go run ./test/lab/software -distribution trixie) && $(LAB) newcomer "$$bundle"
 
 suite-lab:
-	@$(RECORD) run lab ./test/suite.sh -timeout 60m ./test/lab ./test/fault ./test/browser ./provision/boot
+	@$(RECORD) run lab ./test/suite.sh -timeout 60m ./test/lab ./test/lab/fault ./test/e2e/browser ./provision/backup/boot
 
 suite-settings:
-	go run ./test/software $(SOFTWARE_settings)
+	go run ./test/lab/software $(SOFTWARE_settings)
 	@$(RECORD) run settings ./test/suite.sh -timeout 60m ./templates/settings -long
 
 suite-%:
-	go run ./test/software $(SOFTWARE_$*)
+	go run ./test/lab/software $(SOFTWARE_$*)
 	@$(if $(FOCUS),,$(RECORD) run $*) ./test/suite.sh -timeout 60m ./test/e2e -suite $* -focus '$(or $(FOCUS),.)' $(if $(filter core,$*),,-run TestCluster)
 
 conformance: lab-program lab-up ## Kubernetes' conformance suite on a new cluster; FOCUS=REGEXP selects tests
@@ -246,8 +246,8 @@ demo: lab-deps lab-program ## Bare hosts to a verified cluster, and a look aroun
 		HA_INSTALL_LAB_SOFTWARE=upstream $(LAB) up && ./test/demo.sh; \
 	else \
 		echo "upstream cannot be reached: compiling its software into a local mirror"; \
-		$(LAB) up & ./test/heartbeat.sh "compiling the mirror" go run ./test/software true; compiled=$$?; \
-		wait $$! && [ $$compiled = 0 ] && go run ./test/software ./test/demo.sh; \
+		$(LAB) up & ./test/heartbeat.sh "compiling the mirror" go run ./test/lab/software true; compiled=$$?; \
+		wait $$! && [ $$compiled = 0 ] && go run ./test/lab/software ./test/demo.sh; \
 	fi
 
 upstream: lab-deps lab-program ## An install, a drill, an upgrade and a restore, with upstream's own software; needs internet
@@ -255,7 +255,7 @@ upstream: lab-deps lab-program ## An install, a drill, an upgrade and a restore,
 
 conformance-upstream: lab-deps lab-program ## The conformance suite, with upstream's own software and test images; needs internet
 	bin/ha-install versions
-	go run ./test/software -conformance
+	go run ./test/lab/software -conformance
 	HA_INSTALL_LAB_SOFTWARE=upstream ./test/suite.sh -timeout 3h ./test/e2e -suite conformance -focus '$(or $(FOCUS),.)' -run TestCluster
 
 patches: program ## Write the releases of Kubernetes and of Go that are newer than ours to bin/patches.md; needs internet
@@ -265,7 +265,7 @@ patches: program ## Write the releases of Kubernetes and of Go that are newer th
 	set -o pipefail; ./test/go-patch.sh | tee -a bin/patches.md
 
 bench: lab-program lab-up ## Side by side with kubeadm by hand, in one run
-	go run ./test/software -tested 3
+	go run ./test/lab/software -tested 3
 	go run ./test/bench
 
 clean: ## Remove what was built in the checkout

@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"github.com/ha-install/ha-install/inventory/strictyaml"
-	"github.com/ha-install/ha-install/test/golden"
+	"github.com/ha-install/ha-install/test/helper/golden"
 )
 
 func TestManyErrorsAreReportedTogether(t *testing.T) {

@@ -11,7 +11,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/ha-install/ha-install/test/golden"
+	"github.com/ha-install/ha-install/test/helper/golden"
 )
 
 func TestSchemaIsCurrent(t *testing.T) {

@@ -8,7 +8,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 	"github.com/google/go-cmp/cmp/cmpopts"
 
-	"github.com/ha-install/ha-install/test/resaved"
+	"github.com/ha-install/ha-install/test/helper/resaved"
 )
 
 func wantSameCluster(t *testing.T, name, plain, typed string) {

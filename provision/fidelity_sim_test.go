@@ -11,21 +11,21 @@ import (
 	"time"
 
 	"github.com/ha-install/ha-install/inventory"
-	"github.com/ha-install/ha-install/provision/autobackup"
-	"github.com/ha-install/ha-install/provision/host"
-	"github.com/ha-install/ha-install/provision/layout"
-	"github.com/ha-install/ha-install/provision/maintain"
-	"github.com/ha-install/ha-install/provision/members"
-	"github.com/ha-install/ha-install/provision/phase"
-	"github.com/ha-install/ha-install/provision/restore"
-	"github.com/ha-install/ha-install/provision/session"
-	"github.com/ha-install/ha-install/provision/snapshot"
-	"github.com/ha-install/ha-install/test/clusters"
-	"github.com/ha-install/ha-install/test/fakeclock"
-	"github.com/ha-install/ha-install/test/fidelity"
-	"github.com/ha-install/ha-install/test/golden"
-	"github.com/ha-install/ha-install/test/scenario"
-	"github.com/ha-install/ha-install/test/sim"
+	"github.com/ha-install/ha-install/provision/base/phase"
+	"github.com/ha-install/ha-install/provision/machine/layout"
+	"github.com/ha-install/ha-install/provision/remote/host"
+	"github.com/ha-install/ha-install/provision/run/session"
+	"github.com/ha-install/ha-install/provision/step/snapshot"
+	"github.com/ha-install/ha-install/provision/workflow/etcdops"
+	"github.com/ha-install/ha-install/provision/workflow/members"
+	"github.com/ha-install/ha-install/provision/workflow/restore"
+	"github.com/ha-install/ha-install/provision/workflow/timers"
+	"github.com/ha-install/ha-install/test/fake/fidelity"
+	"github.com/ha-install/ha-install/test/fake/sim"
+	"github.com/ha-install/ha-install/test/helper/clusters"
+	"github.com/ha-install/ha-install/test/helper/fakeclock"
+	"github.com/ha-install/ha-install/test/helper/golden"
+	"github.com/ha-install/ha-install/test/helper/scenario"
 )
 
 // sceneOn is a scene on one of the world's hosts.
@@ -155,11 +155,11 @@ func TestEveryFakeIsCompared(t *testing.T) {
 		}
 		note()
 		scenario.FillEtcd(w)
-		if _, _, err := scenario.RunWorkflow(t.Context(), w, scenario.WithoutCA(five), maintain.DisarmAlarms(), nil); err != nil {
+		if _, _, err := scenario.RunWorkflow(t.Context(), w, scenario.WithoutCA(five), etcdops.DisarmAlarms(), nil); err != nil {
 			t.Fatal(err)
 		}
 		note()
-		for _, what := range []session.Workflow{autobackup.Install(), autobackup.Uninstall()} {
+		for _, what := range []session.Workflow{timers.Install(), timers.Uninstall()} {
 			if _, _, err := scenario.RunWorkflow(t.Context(), w, copied, what, nil); err != nil {
 				t.Fatal(err)
 			}
@@ -231,7 +231,7 @@ func TestEveryFakeIsCompared(t *testing.T) {
 			compared++
 			continue
 		}
-		t.Errorf("nothing compares what simulated hosts do on %q with real ones: it needs a claim in test/fidelity", name)
+		t.Errorf("nothing compares what simulated hosts do on %q with real ones: it needs a claim in test/fake/fidelity", name)
 	}
 	t.Logf("%d claims for %d different calls", len(claims), compared)
 }

@@ -9,17 +9,17 @@ import (
 	"testing"
 
 	"github.com/ha-install/ha-install/inventory"
-	"github.com/ha-install/ha-install/provision/phase"
-	"github.com/ha-install/ha-install/provision/reboot"
-	"github.com/ha-install/ha-install/provision/renew"
-	"github.com/ha-install/ha-install/provision/rotate"
-	"github.com/ha-install/ha-install/provision/session"
-	"github.com/ha-install/ha-install/provision/snapshot"
-	"github.com/ha-install/ha-install/provision/upgrade"
-	"github.com/ha-install/ha-install/test/clusters"
-	"github.com/ha-install/ha-install/test/fakeclock"
-	"github.com/ha-install/ha-install/test/scenario"
-	"github.com/ha-install/ha-install/test/sim"
+	"github.com/ha-install/ha-install/provision/base/phase"
+	"github.com/ha-install/ha-install/provision/run/session"
+	"github.com/ha-install/ha-install/provision/step/snapshot"
+	"github.com/ha-install/ha-install/provision/workflow/reboot"
+	"github.com/ha-install/ha-install/provision/workflow/renew"
+	"github.com/ha-install/ha-install/provision/workflow/rotate"
+	"github.com/ha-install/ha-install/provision/workflow/upgrade"
+	"github.com/ha-install/ha-install/test/fake/sim"
+	"github.com/ha-install/ha-install/test/helper/clusters"
+	"github.com/ha-install/ha-install/test/helper/fakeclock"
+	"github.com/ha-install/ha-install/test/helper/scenario"
 )
 
 // restartingVerbs are those with --accept-outage. All but the upgrade keep the cluster's version.

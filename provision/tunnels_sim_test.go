@@ -8,22 +8,22 @@ import (
 	"time"
 
 	"github.com/ha-install/ha-install/inventory"
-	"github.com/ha-install/ha-install/provision/failure"
-	"github.com/ha-install/ha-install/provision/maintain"
-	"github.com/ha-install/ha-install/provision/phase"
-	"github.com/ha-install/ha-install/provision/podnetwork/migrate"
-	"github.com/ha-install/ha-install/provision/reboot"
-	"github.com/ha-install/ha-install/provision/recovery"
-	"github.com/ha-install/ha-install/provision/renew"
-	"github.com/ha-install/ha-install/provision/reset"
-	"github.com/ha-install/ha-install/provision/restore"
-	"github.com/ha-install/ha-install/provision/rotate"
-	"github.com/ha-install/ha-install/provision/session"
-	"github.com/ha-install/ha-install/provision/snapshot"
-	"github.com/ha-install/ha-install/test/clusters"
-	"github.com/ha-install/ha-install/test/fakeclock"
-	"github.com/ha-install/ha-install/test/scenario"
-	"github.com/ha-install/ha-install/test/sim"
+	"github.com/ha-install/ha-install/provision/base/failure"
+	"github.com/ha-install/ha-install/provision/base/phase"
+	"github.com/ha-install/ha-install/provision/run/session"
+	"github.com/ha-install/ha-install/provision/step/snapshot"
+	"github.com/ha-install/ha-install/provision/workflow/etcdops"
+	"github.com/ha-install/ha-install/provision/workflow/migrate/network"
+	"github.com/ha-install/ha-install/provision/workflow/reboot"
+	"github.com/ha-install/ha-install/provision/workflow/recovery"
+	"github.com/ha-install/ha-install/provision/workflow/renew"
+	"github.com/ha-install/ha-install/provision/workflow/reset"
+	"github.com/ha-install/ha-install/provision/workflow/restore"
+	"github.com/ha-install/ha-install/provision/workflow/rotate"
+	"github.com/ha-install/ha-install/test/fake/sim"
+	"github.com/ha-install/ha-install/test/helper/clusters"
+	"github.com/ha-install/ha-install/test/helper/fakeclock"
+	"github.com/ha-install/ha-install/test/helper/scenario"
 )
 
 // Someone has turned sshd's forwarding off on a healthy cluster, as hardening guides advise.
@@ -53,8 +53,8 @@ func TestForbiddenTunnels(t *testing.T) {
 		{rotate.ServiceAccountKey(rotate.KeyOptions{}), "w-1", true},
 		{reboot.Workflow(reboot.Options{}), masters + ", w-1", true},
 		{reboot.Workflow(reboot.Options{Hosts: []string{"lb-2"}, Timeout: time.Minute}), "w-1", false},
-		{maintain.Defragment(true), "cp-2", true},
-		{migrate.Workflow(migrate.Options{}), "w-1", true},
+		{etcdops.Defragment(true), "cp-2", true},
+		{network.Workflow(network.Options{}), "w-1", true},
 	} {
 		t.Run(row.Verb+" with "+row.on, func(t *testing.T) {
 			fakeclock.Run(t, func(t *testing.T) {

@@ -4,7 +4,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/ha-install/ha-install/test/clusters"
+	"github.com/ha-install/ha-install/test/helper/clusters"
 )
 
 func TestANewerPauseImageInTheBundleWins(t *testing.T) {

@@ -8,8 +8,8 @@ import (
 	"testing"
 
 	"github.com/ha-install/ha-install/inventory"
-	"github.com/ha-install/ha-install/test/clusters"
-	"github.com/ha-install/ha-install/test/golden"
+	"github.com/ha-install/ha-install/test/helper/clusters"
+	"github.com/ha-install/ha-install/test/helper/golden"
 )
 
 func TestEgressFiles(t *testing.T) {

@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"github.com/ha-install/ha-install/inventory"
-	"github.com/ha-install/ha-install/test/clusters"
+	"github.com/ha-install/ha-install/test/helper/clusters"
 )
 
 func TestBackupFiles(t *testing.T) {

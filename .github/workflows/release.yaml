@@ -18,7 +18,7 @@ jobs:
           persist-credentials: false
           fetch-depth: 0 # the version comes from the tag
       - run: make release
-      - run: test/release/formula.sh "$GITHUB_SERVER_URL/$GITHUB_REPOSITORY" "$GITHUB_REF_NAME" <bin/release/SHA256SUMS >bin/release/ha-install.rb
+      - run: test/tool/release/formula.sh "$GITHUB_SERVER_URL/$GITHUB_REPOSITORY" "$GITHUB_REF_NAME" <bin/release/SHA256SUMS >bin/release/ha-install.rb
       - run: make sign
       - run: gh release create "$GITHUB_REF_NAME" --draft --verify-tag --generate-notes bin/release/*
         env:

@@ -3,7 +3,7 @@ package cli
 import (
 	"strings"
 
-	"github.com/ha-install/ha-install/provision/shell"
+	"github.com/ha-install/ha-install/provision/base/shell"
 )
 
 // Path prints a file's path as an argument of an advised command.

@@ -12,11 +12,11 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/ha-install/ha-install/cmd/exitcode"
-	"github.com/ha-install/ha-install/cmd/format"
+	"github.com/ha-install/ha-install/cmd/cli/exitcode"
+	"github.com/ha-install/ha-install/cmd/cli/format"
 	"github.com/ha-install/ha-install/inventory"
-	"github.com/ha-install/ha-install/provision/host"
-	"github.com/ha-install/ha-install/provision/session"
+	"github.com/ha-install/ha-install/provision/remote/host"
+	"github.com/ha-install/ha-install/provision/run/session"
 )
 
 // Connect connects to all hosts of an inventory.

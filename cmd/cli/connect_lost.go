@@ -8,8 +8,8 @@ import (
 	"time"
 
 	"github.com/ha-install/ha-install/inventory"
-	"github.com/ha-install/ha-install/provision/host"
-	"github.com/ha-install/ha-install/provision/session"
+	"github.com/ha-install/ha-install/provision/remote/host"
+	"github.com/ha-install/ha-install/provision/run/session"
 )
 
 // lostPatience is how long a host that was declared lost may stay silent after a master has logged in.

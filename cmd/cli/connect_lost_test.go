@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"github.com/ha-install/ha-install/inventory"
-	"github.com/ha-install/ha-install/provision/host"
+	"github.com/ha-install/ha-install/provision/remote/host"
 )
 
 func TestOnlyASilentHostThatWasDeclaredLostIsGivenUpEarly(t *testing.T) {

@@ -9,9 +9,9 @@ import (
 	"time"
 
 	"github.com/ha-install/ha-install/inventory"
-	"github.com/ha-install/ha-install/provision/host"
-	"github.com/ha-install/ha-install/provision/session"
-	"github.com/ha-install/ha-install/test/clusters"
+	"github.com/ha-install/ha-install/provision/remote/host"
+	"github.com/ha-install/ha-install/provision/run/session"
+	"github.com/ha-install/ha-install/test/helper/clusters"
 )
 
 func TestSlowDialsAreReported(t *testing.T) {

@@ -4,7 +4,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/ha-install/ha-install/test/resaved"
+	"github.com/ha-install/ha-install/test/helper/resaved"
 )
 
 func TestHookSavedOnWindowsIsRefusedEarly(t *testing.T) {

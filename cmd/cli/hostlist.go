@@ -8,13 +8,13 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/ha-install/ha-install/cmd/exitcode"
+	"github.com/ha-install/ha-install/cmd/cli/exitcode"
 	"github.com/ha-install/ha-install/inventory"
 	"github.com/ha-install/ha-install/inventory/hostlist"
 	"github.com/ha-install/ha-install/inventory/redact"
 	"github.com/ha-install/ha-install/inventory/usertext"
-	"github.com/ha-install/ha-install/provision/inputs"
-	"github.com/ha-install/ha-install/provision/session"
+	"github.com/ha-install/ha-install/provision/run/inputs"
+	"github.com/ha-install/ha-install/provision/run/session"
 )
 
 // ReadHostList reads another tool's file, or standard input for "-", for an inventory in the directory base.

@@ -9,15 +9,15 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/ha-install/ha-install/cmd/exitcode"
+	"github.com/ha-install/ha-install/cmd/cli/exitcode"
 	"github.com/ha-install/ha-install/inventory"
 	"github.com/ha-install/ha-install/inventory/strictyaml"
 	"github.com/ha-install/ha-install/inventory/usertext"
-	"github.com/ha-install/ha-install/provision/failure"
-	"github.com/ha-install/ha-install/provision/inputs"
-	"github.com/ha-install/ha-install/provision/phase"
-	"github.com/ha-install/ha-install/provision/quorum"
-	"github.com/ha-install/ha-install/provision/session"
+	"github.com/ha-install/ha-install/provision/base/failure"
+	"github.com/ha-install/ha-install/provision/base/phase"
+	"github.com/ha-install/ha-install/provision/etcd/quorum"
+	"github.com/ha-install/ha-install/provision/run/inputs"
+	"github.com/ha-install/ha-install/provision/run/session"
 )
 
 // Load reads an inventory and validates it and its generated configuration, without

@@ -5,7 +5,7 @@ import (
 	"net"
 
 	"github.com/ha-install/ha-install/provision/kube"
-	"github.com/ha-install/ha-install/provision/session"
+	"github.com/ha-install/ha-install/provision/run/session"
 )
 
 type dialKey struct{}

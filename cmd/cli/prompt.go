@@ -12,10 +12,10 @@ import (
 	"github.com/spf13/cobra"
 	"golang.org/x/term"
 
-	"github.com/ha-install/ha-install/cmd/exitcode"
+	"github.com/ha-install/ha-install/cmd/cli/exitcode"
 	"github.com/ha-install/ha-install/inventory/redact"
 	"github.com/ha-install/ha-install/inventory/usertext"
-	"github.com/ha-install/ha-install/provision/sshconn"
+	"github.com/ha-install/ha-install/provision/remote/sshconn"
 )
 
 // ReadLine reads one line, unless ctx ends first.

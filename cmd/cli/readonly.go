@@ -6,8 +6,8 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/ha-install/ha-install/cmd/format"
-	"github.com/ha-install/ha-install/provision/session"
+	"github.com/ha-install/ha-install/cmd/cli/format"
+	"github.com/ha-install/ha-install/provision/run/session"
 )
 
 // ReadOnlyVerb makes c a read-only verb: take queries the hosts, render prints the result

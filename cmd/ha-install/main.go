@@ -8,8 +8,8 @@ import (
 	"os/signal"
 	"syscall"
 
-	"github.com/ha-install/ha-install/cmd"
 	"github.com/ha-install/ha-install/cmd/cli"
+	"github.com/ha-install/ha-install/cmd/verb"
 	"github.com/ha-install/ha-install/templates/timing"
 )
 
@@ -17,5 +17,5 @@ func main() {
 	signals := make(chan os.Signal, 2)
 	signal.Notify(signals, os.Interrupt, syscall.SIGTERM)
 	ctx := cli.Interruptible(context.Background(), signals, func() { signal.Stop(signals) })
-	os.Exit(cmd.Execute(timing.WithLink(ctx), os.Args[1:], os.Stdin, os.Stdout, os.Stderr))
+	os.Exit(verb.Execute(timing.WithLink(ctx), os.Args[1:], os.Stdin, os.Stdout, os.Stderr))
 }

@@ -10,7 +10,7 @@ import (
 	"unicode/utf16"
 
 	"github.com/ha-install/ha-install/inventory"
-	"github.com/ha-install/ha-install/test/golden"
+	"github.com/ha-install/ha-install/test/helper/golden"
 )
 
 // secret is in every sample, wherever its format has a place for one.

@@ -7,7 +7,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/ha-install/ha-install/test/resaved"
+	"github.com/ha-install/ha-install/test/helper/resaved"
 )
 
 var block = string(pem.EncodeToMemory(&pem.Block{Type: "PRIVATE KEY", Bytes: []byte(strings.Repeat("key", 50))}))

@@ -12,8 +12,8 @@ import (
 	"path/filepath"
 	"time"
 
-	"github.com/ha-install/ha-install/provision/quorum"
-	"github.com/ha-install/ha-install/provision/units"
+	"github.com/ha-install/ha-install/provision/base/units"
+	"github.com/ha-install/ha-install/provision/etcd/quorum"
 )
 
 // Derived says how a backup was computed from a full one.

@@ -11,7 +11,7 @@ import (
 	"time"
 
 	"github.com/ha-install/ha-install/provision/etcd"
-	"github.com/ha-install/ha-install/provision/quorum"
+	"github.com/ha-install/ha-install/provision/etcd/quorum"
 )
 
 // Draft is a backup in progress. Until Commit it is in a hidden, locked directory.

@@ -6,7 +6,7 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/ha-install/ha-install/provision/quorum"
+	"github.com/ha-install/ha-install/provision/etcd/quorum"
 )
 
 // Reading is what another machine has found in a snapshot file.

@@ -9,10 +9,10 @@ import (
 	"testing"
 	"time"
 
-	"github.com/ha-install/ha-install/provision/pki"
-	"github.com/ha-install/ha-install/provision/quorum"
+	"github.com/ha-install/ha-install/provision/etcd/quorum"
+	"github.com/ha-install/ha-install/provision/kube/pki"
 	"github.com/ha-install/ha-install/templates"
-	"github.com/ha-install/ha-install/test/snapdb"
+	"github.com/ha-install/ha-install/test/helper/snapdb"
 )
 
 var (

@@ -4,7 +4,7 @@ import (
 	"net/url"
 	"slices"
 
-	"github.com/ha-install/ha-install/provision/quorum"
+	"github.com/ha-install/ha-install/provision/etcd/quorum"
 )
 
 // A history is the life of one etcd cluster ID. Each restore and each recovery begins a new one. A cluster that

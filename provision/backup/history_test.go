@@ -7,7 +7,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/ha-install/ha-install/provision/quorum"
+	"github.com/ha-install/ha-install/provision/etcd/quorum"
 )
 
 func TestWhoseBackupsArePruned(t *testing.T) {

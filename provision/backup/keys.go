@@ -19,7 +19,7 @@ import (
 
 	"github.com/ha-install/ha-install/inventory/redact"
 	"github.com/ha-install/ha-install/inventory/usertext"
-	"github.com/ha-install/ha-install/provision/pki"
+	"github.com/ha-install/ha-install/provision/kube/pki"
 	"github.com/ha-install/ha-install/templates"
 )
 

@@ -12,7 +12,7 @@ import (
 	"filippo.io/age"
 
 	"github.com/ha-install/ha-install/templates"
-	"github.com/ha-install/ha-install/test/resaved"
+	"github.com/ha-install/ha-install/test/helper/resaved"
 )
 
 func TestBothKindsOfKeyFiles(t *testing.T) {

@@ -12,8 +12,8 @@ import (
 	"regexp"
 	"time"
 
-	"github.com/ha-install/ha-install/provision/quorum"
-	"github.com/ha-install/ha-install/provision/units"
+	"github.com/ha-install/ha-install/provision/base/units"
+	"github.com/ha-install/ha-install/provision/etcd/quorum"
 )
 
 // The type of a manifest.

@@ -4,7 +4,7 @@ import (
 	"context"
 	"sync/atomic"
 
-	"github.com/ha-install/ha-install/provision/phase"
+	"github.com/ha-install/ha-install/provision/base/phase"
 )
 
 type bytesReadKey struct{}

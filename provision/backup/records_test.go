@@ -9,7 +9,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/ha-install/ha-install/test/snapdb"
+	"github.com/ha-install/ha-install/test/helper/snapdb"
 )
 
 func TestRecordsAreTheNewestOfTheirKeys(t *testing.T) {

@@ -12,7 +12,7 @@ import (
 
 	"github.com/ha-install/ha-install/inventory/usertext"
 	"github.com/ha-install/ha-install/provision/etcd"
-	"github.com/ha-install/ha-install/provision/quorum"
+	"github.com/ha-install/ha-install/provision/etcd/quorum"
 )
 
 // Resume returns the draft of the backup that began at that time, with what an interrupted transfer has left in it.

@@ -11,7 +11,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/ha-install/ha-install/test/snapdb"
+	"github.com/ha-install/ha-install/test/helper/snapdb"
 )
 
 func TestBackupIsPrivateAndAtomic(t *testing.T) {

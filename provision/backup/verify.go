@@ -17,8 +17,8 @@ import (
 	"filippo.io/age"
 
 	"github.com/ha-install/ha-install/inventory/usertext"
+	"github.com/ha-install/ha-install/provision/base/units"
 	"github.com/ha-install/ha-install/provision/etcd"
-	"github.com/ha-install/ha-install/provision/units"
 )
 
 // DamageKind is a stable identifier for a defect in a backup.

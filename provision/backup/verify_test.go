@@ -12,8 +12,8 @@ import (
 
 	"filippo.io/age"
 
-	"github.com/ha-install/ha-install/provision/quorum"
-	"github.com/ha-install/ha-install/test/snapdb"
+	"github.com/ha-install/ha-install/provision/etcd/quorum"
+	"github.com/ha-install/ha-install/test/helper/snapdb"
 )
 
 // recipient returns a Seal and the new identity that opens it.

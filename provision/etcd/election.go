@@ -5,7 +5,7 @@ import (
 	"slices"
 	"sync"
 
-	"github.com/ha-install/ha-install/provision/quorum"
+	"github.com/ha-install/ha-install/provision/etcd/quorum"
 )
 
 // rollCall collects the members that an observation could not reach. A request to a member without a leader

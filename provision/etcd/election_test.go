@@ -5,7 +5,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/ha-install/ha-install/provision/quorum"
+	"github.com/ha-install/ha-install/provision/etcd/quorum"
 )
 
 func TestAnElectionIsRuledOutOnlyWithoutAMajority(t *testing.T) {

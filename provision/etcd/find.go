@@ -4,7 +4,7 @@ import (
 	"context"
 	"time"
 
-	"github.com/ha-install/ha-install/provision/quorum"
+	"github.com/ha-install/ha-install/provision/etcd/quorum"
 	"github.com/ha-install/ha-install/templates/timing"
 )
 

@@ -7,9 +7,9 @@ import (
 	"sync"
 	"time"
 
-	"github.com/ha-install/ha-install/provision/phase"
-	"github.com/ha-install/ha-install/provision/quorum"
-	"github.com/ha-install/ha-install/provision/units"
+	"github.com/ha-install/ha-install/provision/base/phase"
+	"github.com/ha-install/ha-install/provision/base/units"
+	"github.com/ha-install/ha-install/provision/etcd/quorum"
 )
 
 // SmallDatabase is the size up to which etcd fetches, loads or hashes a database in about a second.

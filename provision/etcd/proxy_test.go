@@ -8,7 +8,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/ha-install/ha-install/test/proxied"
+	"github.com/ha-install/ha-install/test/helper/proxied"
 )
 
 // The first connection is dialled outside gRPC, so the test waits for the second.

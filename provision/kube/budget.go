@@ -14,7 +14,7 @@ import (
 	"k8s.io/apimachinery/pkg/labels"
 	"k8s.io/apimachinery/pkg/util/intstr"
 
-	"github.com/ha-install/ha-install/provision/internal/podlist"
+	"github.com/ha-install/ha-install/provision/kube/podlist"
 )
 
 // Budget is a PodDisruptionBudget that would block a drain.

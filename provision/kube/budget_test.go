@@ -9,7 +9,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/util/intstr"
 
-	"github.com/ha-install/ha-install/test/kubeapi"
+	"github.com/ha-install/ha-install/test/fake/kubeapi"
 )
 
 func TestBudgets(t *testing.T) {

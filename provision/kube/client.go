@@ -13,7 +13,7 @@ import (
 	"k8s.io/client-go/rest"
 	"k8s.io/client-go/tools/clientcmd"
 
-	"github.com/ha-install/ha-install/provision/internal/paging"
+	"github.com/ha-install/ha-install/provision/kube/paging"
 	"github.com/ha-install/ha-install/templates/timing"
 )
 

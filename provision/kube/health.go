@@ -12,9 +12,9 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/ha-install/ha-install/inventory"
-	"github.com/ha-install/ha-install/provision/internal/oneshot"
-	"github.com/ha-install/ha-install/provision/internal/podstate"
-	"github.com/ha-install/ha-install/provision/units"
+	"github.com/ha-install/ha-install/provision/base/oneshot"
+	"github.com/ha-install/ha-install/provision/base/units"
+	"github.com/ha-install/ha-install/provision/kube/podstate"
 	"github.com/ha-install/ha-install/templates/timing"
 )
 

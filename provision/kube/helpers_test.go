@@ -14,7 +14,7 @@ import (
 	"k8s.io/client-go/tools/clientcmd"
 	clientcmdapi "k8s.io/client-go/tools/clientcmd/api"
 
-	"github.com/ha-install/ha-install/test/kubeapi"
+	"github.com/ha-install/ha-install/test/fake/kubeapi"
 )
 
 // newAPI is an API server and a client of it.

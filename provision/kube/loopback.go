@@ -17,7 +17,7 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	"k8s.io/apimachinery/pkg/util/intstr"
 
-	"github.com/ha-install/ha-install/provision/internal/oneshot"
+	"github.com/ha-install/ha-install/provision/base/oneshot"
 	"github.com/ha-install/ha-install/templates/timing"
 )
 

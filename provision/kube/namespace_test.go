@@ -10,7 +10,7 @@ import (
 
 	corev1 "k8s.io/api/core/v1"
 
-	"github.com/ha-install/ha-install/test/kubeapi"
+	"github.com/ha-install/ha-install/test/fake/kubeapi"
 )
 
 // noNotices fails the test on any notice.

@@ -14,7 +14,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/labels"
 
-	"github.com/ha-install/ha-install/provision/internal/podstate"
+	"github.com/ha-install/ha-install/provision/kube/podstate"
 )
 
 // PodsByNode returns one pod of kube-system with these labels for each node

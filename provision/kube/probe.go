@@ -14,8 +14,8 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/util/intstr"
 
-	"github.com/ha-install/ha-install/provision/internal/parallel"
-	"github.com/ha-install/ha-install/provision/internal/podstate"
+	"github.com/ha-install/ha-install/provision/base/parallel"
+	"github.com/ha-install/ha-install/provision/kube/podstate"
 )
 
 const (

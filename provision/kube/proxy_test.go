@@ -5,7 +5,7 @@ import (
 
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
-	"github.com/ha-install/ha-install/test/proxied"
+	"github.com/ha-install/ha-install/test/helper/proxied"
 )
 
 func TestTunnelsIgnoreProxies(t *testing.T) {

@@ -8,7 +8,7 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	storagev1 "k8s.io/api/storage/v1"
 
-	"github.com/ha-install/ha-install/test/kubeapi"
+	"github.com/ha-install/ha-install/test/fake/kubeapi"
 )
 
 // The scheduler sees all Nodes as Ready, and a DaemonSet ignores cordons.

@@ -7,7 +7,7 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
-	"github.com/ha-install/ha-install/provision/internal/update"
+	"github.com/ha-install/ha-install/provision/kube/update"
 )
 
 // resolvedConf is what kubeadm gives a kubelet whose host runs systemd-resolved.

@@ -5,7 +5,7 @@ import (
 
 	corev1 "k8s.io/api/core/v1"
 
-	"github.com/ha-install/ha-install/test/kubeapi"
+	"github.com/ha-install/ha-install/test/fake/kubeapi"
 )
 
 func TestUnsetResolvConf(t *testing.T) {

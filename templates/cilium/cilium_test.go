@@ -6,8 +6,8 @@ import (
 	"sigs.k8s.io/yaml"
 
 	"github.com/ha-install/ha-install/inventory"
-	"github.com/ha-install/ha-install/test/clusters"
-	"github.com/ha-install/ha-install/test/golden"
+	"github.com/ha-install/ha-install/test/helper/clusters"
+	"github.com/ha-install/ha-install/test/helper/golden"
 )
 
 func TestValues(t *testing.T) {

@@ -8,8 +8,8 @@ import (
 
 	"github.com/ha-install/ha-install/inventory"
 	"github.com/ha-install/ha-install/templates"
-	"github.com/ha-install/ha-install/test/clusters"
-	"github.com/ha-install/ha-install/test/golden"
+	"github.com/ha-install/ha-install/test/helper/clusters"
+	"github.com/ha-install/ha-install/test/helper/golden"
 )
 
 func TestGoldens(t *testing.T) {

@@ -7,7 +7,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 	kubeadmconfig "k8s.io/kubernetes/cmd/kubeadm/app/util/config"
 
-	"github.com/ha-install/ha-install/test/clusters"
+	"github.com/ha-install/ha-install/test/helper/clusters"
 )
 
 func TestEdits(t *testing.T) {

@@ -5,7 +5,7 @@ import (
 	"testing"
 
 	"github.com/ha-install/ha-install/inventory"
-	"github.com/ha-install/ha-install/test/clusters"
+	"github.com/ha-install/ha-install/test/helper/clusters"
 )
 
 func TestOnlyKubernetes137GetsAnotherEtcd(t *testing.T) {

@@ -6,7 +6,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/ha-install/ha-install/test/clusters"
+	"github.com/ha-install/ha-install/test/helper/clusters"
 )
 
 func TestAFieldThatIsNewerThanTheLibrary(t *testing.T) {

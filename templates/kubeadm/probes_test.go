@@ -11,7 +11,7 @@ import (
 	"k8s.io/kubernetes/cmd/kubeadm/app/util/staticpod"
 
 	"github.com/ha-install/ha-install/inventory"
-	"github.com/ha-install/ha-install/test/clusters"
+	"github.com/ha-install/ha-install/test/helper/clusters"
 )
 
 // patchedByKubeadm returns a component with kubeadm's probes, before and after kubeadm has applied PatchFiles.

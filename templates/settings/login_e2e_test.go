@@ -16,7 +16,7 @@ import (
 	"k8s.io/client-go/rest"
 
 	"github.com/ha-install/ha-install/templates"
-	"github.com/ha-install/ha-install/test/issuer"
+	"github.com/ha-install/ha-install/test/fake/issuer"
 )
 
 // TestLogin pastes the lines that are offered for oidc flags, and has one API server

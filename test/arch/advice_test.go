@@ -20,8 +20,8 @@ var (
 
 // notOurSentences have such a name, but other content.
 var notOurSentences = map[string]string{
-	"provision/adopt/undo.go":   "the command line in a journal, which is a stored format",
-	"provision/sshconn/dial.go": "an error of the SSH library",
+	"provision/workflow/adopt/undo.go": "the command line in a journal, which is a stored format",
+	"provision/remote/sshconn/dial.go": "an error of the SSH library",
 }
 
 // Whoever needs a part of a message takes it from the value that the message was printed from.

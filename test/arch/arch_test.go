@@ -121,7 +121,7 @@ func (s source) uses(f func(name string, at token.Position)) {
 
 func TestForbiddenCalls(t *testing.T) {
 	const main = "cmd/ha-install/main.go"
-	onFakeClock := []string{"test/fakeclock", "test/scenario"} // a sleep only advances the clock
+	onFakeClock := []string{"test/helper/fakeclock", "test/helper/scenario"} // a sleep only advances the clock
 	for _, s := range sources(t) {
 		s.uses(func(name string, at token.Position) {
 			switch name {

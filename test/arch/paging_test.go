@@ -12,7 +12,7 @@ import (
 // refuse a list of kube.Client that has no limit.
 func TestEveryKubernetesClientListsInPages(t *testing.T) {
 	// These set a limit for each of their lists.
-	ownLoops := []string{"provision/probe/client.go", "provision/objects/server.go", "provision/boot/count.go"}
+	ownLoops := []string{"provision/workflow/drill/probe/client.go", "provision/kube/objects/server.go", "provision/backup/boot/count.go"}
 	for _, s := range sources(t) {
 		if !s.product() || slices.Contains(ownLoops, s.path) || bytes.Contains(s.text, []byte("paging.Enable(")) {
 			continue

@@ -32,8 +32,8 @@ func TestAfterListsNamePhases(t *testing.T) {
 // Whoever takes a master out of service by itself misses the checks of controlplane.Turn.
 func TestOnlyATurnTakesAMasterOut(t *testing.T) {
 	allowed := map[string][]string{
-		"balancer.Drain":       {"provision/controlplane/turn.go"},
-		"balancer.DrainToStop": {"provision/controlplane/turn.go", "provision/controlplane/leadership.go"}, // the deprecated TakeOut
+		"balancer.Drain":       {"provision/step/controlplane/turn.go"},
+		"balancer.DrainToStop": {"provision/step/controlplane/turn.go", "provision/step/controlplane/leadership.go"}, // the deprecated TakeOut
 		"TakeOut":              nil,
 	}
 	seen := 0

@@ -12,7 +12,7 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/ha-install/ha-install/provision/phase"
+	"github.com/ha-install/ha-install/provision/base/phase"
 )
 
 // run is one run of the program.

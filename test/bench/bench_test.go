@@ -8,10 +8,10 @@ import (
 	"testing"
 	"time"
 
-	"github.com/ha-install/ha-install/provision/phase"
-	"github.com/ha-install/ha-install/provision/probe"
-	"github.com/ha-install/ha-install/provision/units"
-	"github.com/ha-install/ha-install/test/golden"
+	"github.com/ha-install/ha-install/provision/base/phase"
+	"github.com/ha-install/ha-install/provision/base/units"
+	"github.com/ha-install/ha-install/provision/workflow/drill/probe"
+	"github.com/ha-install/ha-install/test/helper/golden"
 )
 
 var masters = []string{"cp-1", "cp-2", "cp-3"}

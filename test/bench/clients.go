@@ -14,7 +14,7 @@ import (
 	"golang.org/x/sync/errgroup"
 	"k8s.io/client-go/rest"
 
-	"github.com/ha-install/ha-install/provision/probe"
+	"github.com/ha-install/ha-install/provision/workflow/drill/probe"
 )
 
 const (

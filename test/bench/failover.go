@@ -14,9 +14,9 @@ import (
 	"k8s.io/client-go/rest"
 	"k8s.io/client-go/tools/clientcmd"
 
-	"github.com/ha-install/ha-install/provision/probe"
+	"github.com/ha-install/ha-install/provision/workflow/drill/probe"
 	"github.com/ha-install/ha-install/templates"
-	"github.com/ha-install/ha-install/test/fault"
+	"github.com/ha-install/ha-install/test/lab/fault"
 )
 
 // failover is what clients saw when the plug of etcd's leader was pulled.

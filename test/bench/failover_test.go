@@ -13,8 +13,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/ha-install/ha-install/provision/probe"
-	"github.com/ha-install/ha-install/test/golden"
+	"github.com/ha-install/ha-install/provision/workflow/drill/probe"
+	"github.com/ha-install/ha-install/test/helper/golden"
 	"github.com/ha-install/ha-install/test/lab"
 )
 

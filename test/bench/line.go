@@ -8,10 +8,10 @@ import (
 	"path/filepath"
 	"time"
 
-	"github.com/ha-install/ha-install/provision/bundle"
-	"github.com/ha-install/ha-install/test/fleet"
+	"github.com/ha-install/ha-install/provision/software/bundle"
+	"github.com/ha-install/ha-install/test/fake/slowline"
 	"github.com/ha-install/ha-install/test/lab"
-	"github.com/ha-install/ha-install/test/slowline"
+	"github.com/ha-install/ha-install/test/lab/fleet"
 )
 
 // thinLine is an operator behind a VPN.

@@ -14,11 +14,11 @@ import (
 	"strings"
 	"time"
 
-	"github.com/ha-install/ha-install/provision/phase"
-	"github.com/ha-install/ha-install/provision/probe"
+	"github.com/ha-install/ha-install/provision/base/phase"
+	"github.com/ha-install/ha-install/provision/workflow/drill/probe"
 	"github.com/ha-install/ha-install/templates"
 	"github.com/ha-install/ha-install/test/lab"
-	"github.com/ha-install/ha-install/test/weight"
+	"github.com/ha-install/ha-install/test/lab/weight"
 )
 
 // loggedChanges is the number of changes that the part log restores. A flag sets it.

@@ -5,7 +5,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/ha-install/ha-install/test/golden"
+	"github.com/ha-install/ha-install/test/helper/golden"
 )
 
 func TestLossesTable(t *testing.T) {

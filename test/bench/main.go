@@ -21,8 +21,8 @@ import (
 	"golang.org/x/crypto/ssh"
 
 	"github.com/ha-install/ha-install/inventory"
+	"github.com/ha-install/ha-install/test/fake/mirror"
 	"github.com/ha-install/ha-install/test/lab"
-	"github.com/ha-install/ha-install/test/mirror"
 )
 
 // clusterName is what the lab's inventory calls its cluster.

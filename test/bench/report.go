@@ -7,7 +7,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/ha-install/ha-install/provision/probe"
+	"github.com/ha-install/ha-install/provision/workflow/drill/probe"
 )
 
 // pair is one round: by hand, then by apply, on the same hosts.

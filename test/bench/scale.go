@@ -14,10 +14,10 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/client-go/kubernetes"
 
-	"github.com/ha-install/ha-install/cmd/exitcode"
-	"github.com/ha-install/ha-install/provision/phase"
-	"github.com/ha-install/ha-install/test/fleet"
+	"github.com/ha-install/ha-install/cmd/cli/exitcode"
+	"github.com/ha-install/ha-install/provision/base/phase"
 	"github.com/ha-install/ha-install/test/lab"
+	"github.com/ha-install/ha-install/test/lab/fleet"
 )
 
 // scaleRows are the commands that run at each size, in this order.

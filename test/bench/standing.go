@@ -10,7 +10,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/ha-install/ha-install/provision/haproxy"
+	"github.com/ha-install/ha-install/provision/machine/haproxy"
 	"github.com/ha-install/ha-install/test/lab"
 )
 

@@ -12,9 +12,9 @@ import (
 	"strings"
 	"time"
 
-	"github.com/ha-install/ha-install/provision/phase"
+	"github.com/ha-install/ha-install/provision/base/phase"
+	"github.com/ha-install/ha-install/test/fake/slowline"
 	"github.com/ha-install/ha-install/test/lab"
-	"github.com/ha-install/ha-install/test/slowline"
 )
 
 // farTrip is as long as the last release can bear. With a shorter one, noise hides the waiting.

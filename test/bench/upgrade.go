@@ -15,9 +15,9 @@ import (
 	"k8s.io/kubernetes/cmd/kubeadm/app/constants"
 
 	"github.com/ha-install/ha-install/inventory"
-	"github.com/ha-install/ha-install/provision/bundle"
-	"github.com/ha-install/ha-install/provision/phase"
-	"github.com/ha-install/ha-install/provision/probe"
+	"github.com/ha-install/ha-install/provision/base/phase"
+	"github.com/ha-install/ha-install/provision/software/bundle"
+	"github.com/ha-install/ha-install/provision/workflow/drill/probe"
 	"github.com/ha-install/ha-install/templates"
 	"github.com/ha-install/ha-install/test/lab"
 )

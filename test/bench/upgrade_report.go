@@ -5,7 +5,7 @@ import (
 	"io"
 	"strings"
 
-	"github.com/ha-install/ha-install/provision/probe"
+	"github.com/ha-install/ha-install/provision/workflow/drill/probe"
 	"github.com/ha-install/ha-install/test/lab"
 )
 

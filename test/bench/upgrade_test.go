@@ -5,7 +5,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/ha-install/ha-install/provision/probe"
+	"github.com/ha-install/ha-install/provision/workflow/drill/probe"
 )
 
 // upgradeRun is a run of upgrade in short: the second master leads etcd and goes

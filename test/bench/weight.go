@@ -10,9 +10,9 @@ import (
 	"slices"
 	"time"
 
+	"github.com/ha-install/ha-install/test/fake/slowline"
 	"github.com/ha-install/ha-install/test/lab"
-	"github.com/ha-install/ha-install/test/slowline"
-	"github.com/ha-install/ha-install/test/weight"
+	"github.com/ha-install/ha-install/test/lab/weight"
 )
 
 // fullDatabase is the size of the database in the part weight, in megabytes. A flag sets it.

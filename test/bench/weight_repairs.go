@@ -8,9 +8,9 @@ import (
 	"strings"
 	"time"
 
+	"github.com/ha-install/ha-install/test/fake/slowline"
 	"github.com/ha-install/ha-install/test/lab"
-	"github.com/ha-install/ha-install/test/slowline"
-	"github.com/ha-install/ha-install/test/weight"
+	"github.com/ha-install/ha-install/test/lab/weight"
 )
 
 //go:embed survivor.sh

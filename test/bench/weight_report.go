@@ -6,8 +6,8 @@ import (
 	"strings"
 	"time"
 
-	"github.com/ha-install/ha-install/test/slowline"
-	"github.com/ha-install/ha-install/test/weight"
+	"github.com/ha-install/ha-install/test/fake/slowline"
+	"github.com/ha-install/ha-install/test/lab/weight"
 )
 
 // weightTable writes the rows of the part weight. The empty replace is that of the current program.

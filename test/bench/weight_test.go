@@ -6,7 +6,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/ha-install/ha-install/test/weight"
+	"github.com/ha-install/ha-install/test/lab/weight"
 )
 
 func TestWeightTable(t *testing.T) {

@@ -14,11 +14,11 @@ import (
 	"testing"
 	"time"
 
-	"github.com/ha-install/ha-install/provision/download"
-	"github.com/ha-install/ha-install/provision/registry"
-	"github.com/ha-install/ha-install/provision/upstream"
+	"github.com/ha-install/ha-install/provision/software/download"
+	"github.com/ha-install/ha-install/provision/software/registry"
+	"github.com/ha-install/ha-install/provision/software/upstream"
+	"github.com/ha-install/ha-install/test/fake/mirror"
 	"github.com/ha-install/ha-install/test/lab"
-	"github.com/ha-install/ha-install/test/mirror"
 )
 
 // sleeper names its image by the digest of an index, as Cilium's chart does.

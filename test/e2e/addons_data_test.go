@@ -158,7 +158,7 @@ func drawnPassword(t *testing.T) {
 	secret := func(host string) string {
 		ha(t, "apply", writeInventory(t, nil, func(d document) {
 			d.spec()["addons"] = []map[string]any{{
-				"name": "drawn", "chart": filepath.Join(theLab.Root, "provision/addonsource/testdata/drawn"), "namespace": "drawn", "values": map[string]any{"host": host},
+				"name": "drawn", "chart": filepath.Join(theLab.Root, "provision/software/addonsource/testdata/drawn"), "namespace": "drawn", "values": map[string]any{"host": host},
 			}}
 		})).want(t, 0)
 		return kubectl(t, "-n", "drawn", "get", "secrets", "login", "key", "-o", `go-template={{range .items}}{{range .data}}{{base64decode .}} {{end}}{{end}}`)

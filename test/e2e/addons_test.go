@@ -14,7 +14,7 @@ func chartAddon(t *testing.T) {
 	with := func(values map[string]any, timeout string) string {
 		return writeInventory(t, nil, func(d document) {
 			d.spec()["addons"] = []map[string]any{{
-				"name": "web", "chart": filepath.Join(theLab.Root, "provision/addonsource/testdata/chart"),
+				"name": "web", "chart": filepath.Join(theLab.Root, "provision/software/addonsource/testdata/chart"),
 				"namespace": "web", "privileged": true, "values": values, "timeout": timeout,
 			}}
 		})

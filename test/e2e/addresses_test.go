@@ -16,7 +16,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/ha-install/ha-install/provision/probe"
+	"github.com/ha-install/ha-install/provision/workflow/drill/probe"
 	"github.com/ha-install/ha-install/test/lab"
 )
 

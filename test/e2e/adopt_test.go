@@ -17,7 +17,7 @@ import (
 	"sigs.k8s.io/yaml"
 
 	"github.com/ha-install/ha-install/inventory"
-	"github.com/ha-install/ha-install/test/issuer"
+	"github.com/ha-install/ha-install/test/fake/issuer"
 	"github.com/ha-install/ha-install/test/lab"
 )
 

@@ -22,7 +22,7 @@ import (
 
 	"sigs.k8s.io/yaml"
 
-	"github.com/ha-install/ha-install/provision/drill"
+	"github.com/ha-install/ha-install/provision/workflow/drill"
 	"github.com/ha-install/ha-install/test/lab"
 )
 

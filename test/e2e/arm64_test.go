@@ -9,8 +9,8 @@ import (
 	"slices"
 	"testing"
 
+	"github.com/ha-install/ha-install/test/fake/mirror"
 	"github.com/ha-install/ha-install/test/lab"
-	"github.com/ha-install/ha-install/test/mirror"
 )
 
 const armMachine = "vm-3"
@@ -49,7 +49,7 @@ func lifeOfAnARM64Worker(t *testing.T) []part {
 func asOperatorOfBothArchitectures(t *testing.T) {
 	dir := filepath.Join(theLab.Cache, lab.ARM64Dir, "mirror")
 	if _, err := os.Stat(dir); err != nil {
-		t.Fatalf("%v; `go run ./test/software -arm64` makes it", err)
+		t.Fatalf("%v; `go run ./test/lab/software -arm64` makes it", err)
 	}
 	both, err := mirror.Open(dir)
 	if err != nil {

@@ -9,7 +9,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/ha-install/ha-install/provision/audit"
+	"github.com/ha-install/ha-install/provision/report/audit"
 	"github.com/ha-install/ha-install/templates"
 )
 

@@ -11,8 +11,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/ha-install/ha-install/provision/session"
-	"github.com/ha-install/ha-install/test/fidelity"
+	"github.com/ha-install/ha-install/provision/run/session"
+	"github.com/ha-install/ha-install/test/fake/fidelity"
 	"github.com/ha-install/ha-install/test/lab"
 )
 

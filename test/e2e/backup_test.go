@@ -14,9 +14,9 @@ import (
 	"filippo.io/age"
 
 	"github.com/ha-install/ha-install/provision/backup"
-	"github.com/ha-install/ha-install/provision/boot"
-	"github.com/ha-install/ha-install/provision/probe"
-	"github.com/ha-install/ha-install/provision/units"
+	"github.com/ha-install/ha-install/provision/backup/boot"
+	"github.com/ha-install/ha-install/provision/base/units"
+	"github.com/ha-install/ha-install/provision/workflow/drill/probe"
 )
 
 // backups takes and verifies a backup under write load. It then tries a leader change, a kill,

@@ -16,9 +16,9 @@ import (
 	"testing"
 
 	"github.com/ha-install/ha-install/inventory"
-	"github.com/ha-install/ha-install/provision/bundle"
+	"github.com/ha-install/ha-install/provision/software/bundle"
 	"github.com/ha-install/ha-install/templates/flannel"
-	"github.com/ha-install/ha-install/test/clusters"
+	"github.com/ha-install/ha-install/test/helper/clusters"
 	"github.com/ha-install/ha-install/test/lab"
 )
 

@@ -15,7 +15,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/ha-install/ha-install/provision/clusterdns"
+	"github.com/ha-install/ha-install/provision/kube/clusterdns"
 )
 
 // cliLimit ends a command that hangs. The longest is an upgrade that restarts each master twice.

@@ -21,8 +21,8 @@ import (
 
 	"k8s.io/client-go/util/cert"
 
+	"github.com/ha-install/ha-install/test/fake/mirror"
 	"github.com/ha-install/ha-install/test/lab"
-	"github.com/ha-install/ha-install/test/mirror"
 )
 
 var focus = flag.String("focus", ".", "the conformance tests to run, as a regular expression")

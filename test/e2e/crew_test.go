@@ -16,7 +16,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/client-go/kubernetes"
 
-	"github.com/ha-install/ha-install/provision/phase"
+	"github.com/ha-install/ha-install/provision/base/phase"
 )
 
 // crewManifest is a well-configured workload: replicas spread over workers and masters, a

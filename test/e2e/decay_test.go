@@ -12,7 +12,7 @@ import (
 	"time"
 
 	"github.com/ha-install/ha-install/inventory"
-	"github.com/ha-install/ha-install/provision/apply"
+	"github.com/ha-install/ha-install/provision/workflow/apply"
 )
 
 const (

@@ -14,7 +14,7 @@ import (
 	"filippo.io/age"
 
 	"github.com/ha-install/ha-install/inventory"
-	product "github.com/ha-install/ha-install/provision/status"
+	product "github.com/ha-install/ha-install/provision/report/status"
 	"github.com/ha-install/ha-install/templates/fields"
 )
 

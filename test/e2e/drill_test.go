@@ -12,8 +12,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/ha-install/ha-install/provision/drill"
-	"github.com/ha-install/ha-install/test/browser"
+	"github.com/ha-install/ha-install/provision/workflow/drill"
+	"github.com/ha-install/ha-install/test/e2e/browser"
 )
 
 // masterGap is the longest write gap allowed when a master fails. Plain kubeadm behind plain

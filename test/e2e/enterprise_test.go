@@ -8,9 +8,9 @@ import (
 	"testing"
 
 	"github.com/ha-install/ha-install/inventory"
-	"github.com/ha-install/ha-install/provision/distribution"
+	"github.com/ha-install/ha-install/provision/software/distribution"
+	"github.com/ha-install/ha-install/test/fake/rpmrepo"
 	"github.com/ha-install/ha-install/test/lab"
-	"github.com/ha-install/ha-install/test/rpmrepo"
 )
 
 // standIns maps RPMs to the Debian packages that their scripts install. The other RPMs are empty.

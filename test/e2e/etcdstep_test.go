@@ -6,7 +6,7 @@ import (
 	"testing"
 
 	"github.com/ha-install/ha-install/inventory"
-	"github.com/ha-install/ha-install/provision/bundle"
+	"github.com/ha-install/ha-install/provision/software/bundle"
 	"github.com/ha-install/ha-install/test/lab"
 )
 

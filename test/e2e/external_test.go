@@ -15,8 +15,8 @@ import (
 	"time"
 
 	"github.com/ha-install/ha-install/inventory"
-	"github.com/ha-install/ha-install/provision/bundle"
-	"github.com/ha-install/ha-install/provision/host"
+	"github.com/ha-install/ha-install/provision/remote/host"
+	"github.com/ha-install/ha-install/provision/software/bundle"
 	"github.com/ha-install/ha-install/test/lab"
 )
 

@@ -9,7 +9,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/ha-install/ha-install/test/slowline"
+	"github.com/ha-install/ha-install/test/fake/slowline"
 )
 
 var farLine = slowline.Shape{RoundTrip: 300 * time.Millisecond, Jitter: 30 * time.Millisecond, Seed: 1}

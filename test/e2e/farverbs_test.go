@@ -8,8 +8,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/ha-install/ha-install/test/fake/slowline"
 	"github.com/ha-install/ha-install/test/lab"
-	"github.com/ha-install/ha-install/test/slowline"
 )
 
 // farOperator runs verbs from far away, and checks the cluster from nearby.

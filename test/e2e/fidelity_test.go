@@ -13,9 +13,9 @@ import (
 	"time"
 
 	"github.com/ha-install/ha-install/inventory"
-	"github.com/ha-install/ha-install/provision/host"
-	"github.com/ha-install/ha-install/provision/session"
-	"github.com/ha-install/ha-install/test/fidelity"
+	"github.com/ha-install/ha-install/provision/remote/host"
+	"github.com/ha-install/ha-install/provision/run/session"
+	"github.com/ha-install/ha-install/test/fake/fidelity"
 )
 
 // sceneOn is a scene on a real host.

@@ -15,8 +15,8 @@ import (
 	"time"
 
 	"github.com/ha-install/ha-install/templates/timing"
-	"github.com/ha-install/ha-install/test/fault"
 	"github.com/ha-install/ha-install/test/lab"
+	"github.com/ha-install/ha-install/test/lab/fault"
 )
 
 // ghostURL is a peer URL that belongs to no lab host.

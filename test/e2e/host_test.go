@@ -16,9 +16,9 @@ import (
 	"testing"
 	"time"
 
-	"github.com/ha-install/ha-install/provision/host"
-	"github.com/ha-install/ha-install/provision/sshconn"
-	"github.com/ha-install/ha-install/provision/sshhost"
+	"github.com/ha-install/ha-install/provision/remote/host"
+	"github.com/ha-install/ha-install/provision/remote/sshconn"
+	"github.com/ha-install/ha-install/provision/remote/sshhost"
 	"github.com/ha-install/ha-install/test/lab"
 )
 

@@ -11,7 +11,7 @@ import (
 
 	"k8s.io/client-go/rest"
 
-	"github.com/ha-install/ha-install/test/casets"
+	"github.com/ha-install/ha-install/test/helper/casets"
 )
 
 // intermediateCAs installs with a company's intermediate, and rotates to three others. None of

@@ -11,7 +11,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/ha-install/ha-install/provision/drill"
+	"github.com/ha-install/ha-install/provision/workflow/drill"
 	"github.com/ha-install/ha-install/templates"
 	"github.com/ha-install/ha-install/test/lab"
 )

@@ -14,7 +14,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/ha-install/ha-install/test/fault"
+	"github.com/ha-install/ha-install/test/lab/fault"
 )
 
 // cutAll blocks a port between one host and the others, and returns the undo function.

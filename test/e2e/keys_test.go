@@ -19,8 +19,8 @@ import (
 	"k8s.io/client-go/kubernetes"
 	"k8s.io/client-go/tools/clientcmd"
 
-	"github.com/ha-install/ha-install/provision/layout"
-	shellwords "github.com/ha-install/ha-install/provision/shell"
+	shellwords "github.com/ha-install/ha-install/provision/base/shell"
+	"github.com/ha-install/ha-install/provision/machine/layout"
 	"github.com/ha-install/ha-install/templates"
 )
 

@@ -18,7 +18,7 @@ import (
 	"github.com/ha-install/ha-install/test/lab"
 )
 
-// The names and the port are those of test/software/database.yaml.
+// The names and the port are those of test/lab/software/database.yaml.
 const (
 	ledgerNamespace = "ledger"
 	ledgerInstances = "cnpg.io/podRole=instance"

@@ -7,8 +7,8 @@ import (
 	"runtime"
 	"time"
 
-	"github.com/ha-install/ha-install/provision/drill"
-	"github.com/ha-install/ha-install/provision/probe"
+	"github.com/ha-install/ha-install/provision/workflow/drill"
+	"github.com/ha-install/ha-install/provision/workflow/drill/probe"
 	"github.com/ha-install/ha-install/templates/timing"
 )
 

@@ -8,7 +8,7 @@ import (
 	"sync"
 	"testing"
 
-	"github.com/ha-install/ha-install/test/slowline"
+	"github.com/ha-install/ha-install/test/fake/slowline"
 )
 
 var distance = flag.Duration("distance", 0, "the round trip from the program to the hosts' sshd, with a tenth of it as jitter")

@@ -7,7 +7,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/ha-install/ha-install/test/issuer"
+	"github.com/ha-install/ha-install/test/fake/issuer"
 )
 
 // jwtLogin has apply add an issuer and remove it again. No API server restarts.

@@ -10,7 +10,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/ha-install/ha-install/provision/reboot"
+	"github.com/ha-install/ha-install/provision/workflow/reboot"
 	"github.com/ha-install/ha-install/templates/fields"
 	"github.com/ha-install/ha-install/test/lab"
 )

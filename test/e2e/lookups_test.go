@@ -14,7 +14,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/ha-install/ha-install/provision/upstream"
+	"github.com/ha-install/ha-install/provision/software/upstream"
 )
 
 const (

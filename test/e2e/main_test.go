@@ -17,9 +17,9 @@ import (
 
 	"sigs.k8s.io/yaml"
 
-	"github.com/ha-install/ha-install/test/fault"
+	"github.com/ha-install/ha-install/test/fake/mirror"
 	"github.com/ha-install/ha-install/test/lab"
-	"github.com/ha-install/ha-install/test/mirror"
+	"github.com/ha-install/ha-install/test/lab/fault"
 )
 
 var (

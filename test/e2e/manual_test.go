@@ -13,7 +13,7 @@ import (
 
 	"sigs.k8s.io/yaml"
 
-	"github.com/ha-install/ha-install/test/s3server"
+	"github.com/ha-install/ha-install/test/fake/s3server"
 )
 
 // theManualsWalk runs the commands of "From nothing to production" in order, on the installed

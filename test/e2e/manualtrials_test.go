@@ -71,7 +71,7 @@ systemctl daemon-reload
 systemctl enable --now cluster-metrics@prod.timer`)
 }
 
-// theManualsAlert gives the masters' backups a full disk. cmd/metrics tests the rule that reads the gauge.
+// theManualsAlert gives the masters' backups a full disk. cmd/view/metrics tests the rule that reads the gauge.
 func theManualsAlert(t *testing.T) {
 	const monitor = "cp-4"
 	awaitMetrics := func(what string, good func(string) bool) {

@@ -7,7 +7,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/ha-install/ha-install/provision/phase"
+	"github.com/ha-install/ha-install/provision/base/phase"
 )
 
 // awaitMirrorPod waits until the API has a static pod, for which no verb waits. A kubelet that finds

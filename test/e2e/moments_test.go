@@ -20,8 +20,8 @@ import (
 	"k8s.io/client-go/tools/clientcmd"
 
 	"github.com/ha-install/ha-install/templates"
+	"github.com/ha-install/ha-install/test/fake/s3server"
 	"github.com/ha-install/ha-install/test/lab"
-	"github.com/ha-install/ha-install/test/s3server"
 )
 
 // What the manual promises of the log of changes.

@@ -11,7 +11,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/ha-install/ha-install/provision/drill"
+	"github.com/ha-install/ha-install/provision/workflow/drill"
 )
 
 // mastersPort is the endpoint's port when the masters balance; their API servers use 6443.

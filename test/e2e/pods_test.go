@@ -9,7 +9,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/ha-install/ha-install/provision/drill"
+	"github.com/ha-install/ha-install/provision/workflow/drill"
 )
 
 func wantSaid(t *testing.T, r result, texts ...string) {

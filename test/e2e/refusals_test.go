@@ -16,8 +16,8 @@ import (
 
 	"golang.org/x/crypto/ssh"
 
-	"github.com/ha-install/ha-install/test/fault"
 	"github.com/ha-install/ha-install/test/lab"
+	"github.com/ha-install/ha-install/test/lab/fault"
 )
 
 // refusals runs apply where it must refuse, and checks that no host changes.

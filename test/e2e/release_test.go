@@ -12,7 +12,7 @@ import (
 	"time"
 
 	"github.com/ha-install/ha-install/inventory"
-	"github.com/ha-install/ha-install/provision/bundle"
+	"github.com/ha-install/ha-install/provision/software/bundle"
 )
 
 // wantRelease checks the version of kubelets, static pods (manifests and running), kube-proxy,

@@ -48,7 +48,9 @@ func (w witness) history(t *testing.T, release string) string {
 	return strings.NewReplacer("{", "", "}", "", "[", "", "]", "").Replace(fmt.Sprint(revisions))
 }
 
-func shopChart() string { return filepath.Join(theLab.Root, "provision/addonsource/testdata/shop") }
+func shopChart() string {
+	return filepath.Join(theLab.Root, "provision/software/addonsource/testdata/shop")
+}
 
 // passwordsOfShop returns the values that the chart has drawn.
 func passwordsOfShop(t *testing.T) string {
@@ -147,7 +149,7 @@ func helmReleases(t *testing.T) {
 // writeDefinition gives a chart a definition with that short name.
 func writeDefinition(t *testing.T, chart, shortName string) {
 	t.Helper()
-	text, err := os.ReadFile(filepath.Join(theLab.Root, "provision/addonsource/testdata/chart/crds/toys.yaml"))
+	text, err := os.ReadFile(filepath.Join(theLab.Root, "provision/software/addonsource/testdata/chart/crds/toys.yaml"))
 	if err != nil {
 		t.Fatal(err)
 	}

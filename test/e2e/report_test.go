@@ -8,7 +8,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/ha-install/ha-install/test/browser"
+	"github.com/ha-install/ha-install/test/e2e/browser"
 )
 
 // lookAtReport compares what a browser shows of a report with what the same

@@ -10,7 +10,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/ha-install/ha-install/provision/balancer"
+	"github.com/ha-install/ha-install/provision/step/balancer"
 	"github.com/ha-install/ha-install/test/lab"
 )
 

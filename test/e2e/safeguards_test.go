@@ -5,7 +5,7 @@ package e2e
 import (
 	"testing"
 
-	"github.com/ha-install/ha-install/cmd/exitcode"
+	"github.com/ha-install/ha-install/cmd/cli/exitcode"
 	"github.com/ha-install/ha-install/templates"
 )
 

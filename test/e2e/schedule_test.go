@@ -18,8 +18,8 @@ import (
 
 	"github.com/ha-install/ha-install/provision/backup"
 	"github.com/ha-install/ha-install/templates"
+	"github.com/ha-install/ha-install/test/fake/s3server"
 	"github.com/ha-install/ha-install/test/lab"
-	"github.com/ha-install/ha-install/test/s3server"
 )
 
 // Copies go to the masters, a host's SFTP server and S3 storage on this machine.

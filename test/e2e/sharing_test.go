@@ -9,10 +9,10 @@ import (
 	"testing"
 	"time"
 
-	"github.com/ha-install/ha-install/provision/bundle"
-	"github.com/ha-install/ha-install/provision/firewall"
+	"github.com/ha-install/ha-install/provision/machine/firewall"
+	"github.com/ha-install/ha-install/provision/software/bundle"
+	"github.com/ha-install/ha-install/test/fake/slowline"
 	"github.com/ha-install/ha-install/test/lab"
-	"github.com/ha-install/ha-install/test/slowline"
 )
 
 // bundled returns an inventory that installs from the lab's bundle, and the bytes of that software.

@@ -6,7 +6,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/ha-install/ha-install/provision/upstream"
+	"github.com/ha-install/ha-install/provision/software/upstream"
 	"github.com/ha-install/ha-install/test/lab"
 )
 

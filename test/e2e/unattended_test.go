@@ -13,7 +13,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/ha-install/ha-install/provision/schedule"
+	"github.com/ha-install/ha-install/provision/backup/schedule"
 	"github.com/ha-install/ha-install/templates"
 	"github.com/ha-install/ha-install/test/lab"
 )

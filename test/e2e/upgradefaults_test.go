@@ -12,8 +12,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/ha-install/ha-install/test/fault"
 	"github.com/ha-install/ha-install/test/lab"
+	"github.com/ha-install/ha-install/test/lab/fault"
 )
 
 // upgradeThroughFaults injects one fault after another into an upgrade. Each must stop the run

@@ -14,10 +14,10 @@ import (
 	"time"
 
 	"github.com/ha-install/ha-install/inventory"
-	"github.com/ha-install/ha-install/provision/distribution"
-	"github.com/ha-install/ha-install/provision/upstream"
+	"github.com/ha-install/ha-install/provision/software/distribution"
+	"github.com/ha-install/ha-install/provision/software/upstream"
+	"github.com/ha-install/ha-install/test/fake/mirror"
 	"github.com/ha-install/ha-install/test/lab"
-	"github.com/ha-install/ha-install/test/mirror"
 )
 
 func fromBundle(file string) func(document) {

@@ -21,7 +21,7 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
-	"github.com/ha-install/ha-install/provision/sshconn"
+	"github.com/ha-install/ha-install/provision/remote/sshconn"
 	"github.com/ha-install/ha-install/test/lab"
 )
 

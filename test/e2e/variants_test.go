@@ -23,8 +23,8 @@ import (
 	"github.com/ha-install/ha-install/inventory"
 	"github.com/ha-install/ha-install/templates"
 	"github.com/ha-install/ha-install/templates/flannel"
-	"github.com/ha-install/ha-install/test/fault"
 	"github.com/ha-install/ha-install/test/lab"
+	"github.com/ha-install/ha-install/test/lab/fault"
 )
 
 // bastionHost is the only host that the operator reaches in some parts.

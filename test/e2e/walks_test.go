@@ -13,7 +13,7 @@ import (
 	"time"
 
 	"github.com/ha-install/ha-install/inventory"
-	report "github.com/ha-install/ha-install/provision/status"
+	report "github.com/ha-install/ha-install/provision/report/status"
 	"github.com/ha-install/ha-install/test/walk"
 )
 

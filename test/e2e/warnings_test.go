@@ -17,7 +17,7 @@ import (
 	"k8s.io/client-go/tools/clientcmd"
 	"k8s.io/client-go/util/keyutil"
 
-	"github.com/ha-install/ha-install/test/fault"
+	"github.com/ha-install/ha-install/test/lab/fault"
 )
 
 // aStalledDisk outlasts the leases of the scheduler and the controller manager.

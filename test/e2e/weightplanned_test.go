@@ -7,7 +7,7 @@ import (
 	"testing"
 
 	"github.com/ha-install/ha-install/templates/fields"
-	"github.com/ha-install/ha-install/test/weight"
+	"github.com/ha-install/ha-install/test/lab/weight"
 )
 
 // unnoticed runs a verb that may fail no write, and may not fetch the database.

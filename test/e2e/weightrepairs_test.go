@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"github.com/ha-install/ha-install/provision/backup"
-	"github.com/ha-install/ha-install/test/weight"
+	"github.com/ha-install/ha-install/test/lab/weight"
 )
 
 // leaveBackup keeps the backup before a change off the operator's line.

@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"github.com/ha-install/ha-install/inventory"
-	"github.com/ha-install/ha-install/test/casets"
+	"github.com/ha-install/ha-install/test/helper/casets"
 	"github.com/ha-install/ha-install/test/lab"
 )
 

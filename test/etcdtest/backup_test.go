@@ -15,8 +15,8 @@ import (
 
 	"github.com/ha-install/ha-install/provision/backup"
 	"github.com/ha-install/ha-install/provision/etcd"
-	"github.com/ha-install/ha-install/provision/quorum"
-	"github.com/ha-install/ha-install/test/stopwatch"
+	"github.com/ha-install/ha-install/provision/etcd/quorum"
+	"github.com/ha-install/ha-install/test/helper/stopwatch"
 )
 
 // history writes, deletes and recreates keys, optionally with a compaction.

@@ -12,7 +12,7 @@ import (
 	"go.etcd.io/etcd/api/v3/version"
 
 	"github.com/ha-install/ha-install/provision/etcd"
-	"github.com/ha-install/ha-install/provision/quorum"
+	"github.com/ha-install/ha-install/provision/etcd/quorum"
 )
 
 // TestGrowToThree is what apply does: one member at a time, learner first,

@@ -18,7 +18,7 @@ import (
 	"google.golang.org/grpc"
 
 	"github.com/ha-install/ha-install/provision/etcd"
-	"github.com/ha-install/ha-install/provision/quorum"
+	"github.com/ha-install/ha-install/provision/etcd/quorum"
 )
 
 // Cluster is a set of members that share a CA and a network.

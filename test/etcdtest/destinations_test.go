@@ -8,8 +8,8 @@ import (
 
 	"github.com/ha-install/ha-install/provision/backup"
 	"github.com/ha-install/ha-install/templates"
-	"github.com/ha-install/ha-install/test/s3server"
-	"github.com/ha-install/ha-install/test/sshd"
+	"github.com/ha-install/ha-install/test/fake/s3server"
+	"github.com/ha-install/ha-install/test/fake/sshd"
 )
 
 func TestAMastersCheckProvesEachDestinationUnlessItIsATrial(t *testing.T) {

@@ -7,11 +7,11 @@ import (
 	"testing"
 	"time"
 
+	"github.com/ha-install/ha-install/provision/base/phase"
 	"github.com/ha-install/ha-install/provision/etcd"
-	"github.com/ha-install/ha-install/provision/phase"
-	"github.com/ha-install/ha-install/provision/quorum"
+	"github.com/ha-install/ha-install/provision/etcd/quorum"
 	"github.com/ha-install/ha-install/templates/timing"
-	"github.com/ha-install/ha-install/test/slowline"
+	"github.com/ha-install/ha-install/test/fake/slowline"
 )
 
 func TestAFarOperatorSeesAHealthyCluster(t *testing.T) {

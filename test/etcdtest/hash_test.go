@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"github.com/ha-install/ha-install/provision/etcd"
-	"github.com/ha-install/ha-install/provision/quorum"
+	"github.com/ha-install/ha-install/provision/etcd/quorum"
 )
 
 func TestALargeDatabaseIsHashedUpToTheWantedSize(t *testing.T) {

@@ -6,8 +6,8 @@ import (
 	"time"
 
 	"github.com/ha-install/ha-install/provision/etcd"
-	"github.com/ha-install/ha-install/provision/quorum"
-	"github.com/ha-install/ha-install/test/stopwatch"
+	"github.com/ha-install/ha-install/provision/etcd/quorum"
+	"github.com/ha-install/ha-install/test/helper/stopwatch"
 )
 
 // The leader is killed at several points of a membership change, so the request's outcome is

@@ -8,8 +8,8 @@ import (
 	"time"
 
 	"github.com/ha-install/ha-install/provision/etcd"
-	"github.com/ha-install/ha-install/provision/quorum"
-	"github.com/ha-install/ha-install/test/stopwatch"
+	"github.com/ha-install/ha-install/provision/etcd/quorum"
+	"github.com/ha-install/ha-install/test/helper/stopwatch"
 )
 
 // Like status, this judges the cluster over fresh connections. The verdict must be correct and

@@ -13,11 +13,11 @@ import (
 
 	"github.com/ha-install/ha-install/inventory"
 	"github.com/ha-install/ha-install/provision/backup"
-	"github.com/ha-install/ha-install/provision/failure"
-	"github.com/ha-install/ha-install/provision/layout"
-	"github.com/ha-install/ha-install/provision/snapshot"
+	"github.com/ha-install/ha-install/provision/base/failure"
+	"github.com/ha-install/ha-install/provision/machine/layout"
+	"github.com/ha-install/ha-install/provision/step/snapshot"
 	"github.com/ha-install/ha-install/templates"
-	"github.com/ha-install/ha-install/test/sshd"
+	"github.com/ha-install/ha-install/test/fake/sshd"
 )
 
 func (r *recorders) awaitSent(name string, revision int64) {

@@ -16,7 +16,7 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 
 	"github.com/ha-install/ha-install/provision/backup"
-	"github.com/ha-install/ha-install/provision/snapshot"
+	"github.com/ha-install/ha-install/provision/step/snapshot"
 )
 
 var logSeed = flag.Uint64("log-seed", 1, "the seed of the random writes and faults for the log of changes")

@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"github.com/ha-install/ha-install/provision/etcd"
-	"github.com/ha-install/ha-install/provision/quorum"
+	"github.com/ha-install/ha-install/provision/etcd/quorum"
 )
 
 // A partitioned leader reports itself as leader for a while. The gate must wait until the

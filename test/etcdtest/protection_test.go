@@ -18,12 +18,12 @@ import (
 
 	clientv3 "go.etcd.io/etcd/client/v3"
 
-	"github.com/ha-install/ha-install/provision/autobackup"
 	"github.com/ha-install/ha-install/provision/backup"
+	"github.com/ha-install/ha-install/provision/backup/schedule"
 	"github.com/ha-install/ha-install/provision/etcd"
-	"github.com/ha-install/ha-install/provision/schedule"
-	"github.com/ha-install/ha-install/provision/snapshot"
-	"github.com/ha-install/ha-install/test/sshd"
+	"github.com/ha-install/ha-install/provision/step/snapshot"
+	"github.com/ha-install/ha-install/provision/workflow/timers"
+	"github.com/ha-install/ha-install/test/fake/sshd"
 )
 
 var (
@@ -49,7 +49,7 @@ func protectedOf(t *testing.T, seed uint64) *protected {
 	v := c.Ready(members)
 	p := &protected{copied: copiesOf(t, c, sshd.New(t, sshd.Options{})), members: members, random: rand.New(rand.NewPCG(seed, 1))}
 	p.now = time.Now().UTC()
-	p.configure(func(turn *autobackup.ScheduledRun) {
+	p.configure(func(turn *timers.ScheduledRun) {
 		turn.Config.Every, turn.Config.Keep, turn.Config.Daily, turn.Config.Copies = 24*time.Hour, 7, 7, turn.Config.Copies[:1]
 		turn.Disk = func() (free, total int64) {
 			if p.full.Load() {

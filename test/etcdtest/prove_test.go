@@ -8,7 +8,7 @@ import (
 
 	"github.com/ha-install/ha-install/provision/backup"
 	"github.com/ha-install/ha-install/provision/etcd"
-	"github.com/ha-install/ha-install/provision/snapshot"
+	"github.com/ha-install/ha-install/provision/step/snapshot"
 )
 
 // A database that is too large for a hash is compared by its keys.

@@ -6,7 +6,7 @@ import (
 	"testing"
 
 	"github.com/ha-install/ha-install/provision/etcd"
-	"github.com/ha-install/ha-install/provision/quorum"
+	"github.com/ha-install/ha-install/provision/etcd/quorum"
 )
 
 // It is not parallel, because all members of this process share their metrics.

@@ -6,7 +6,7 @@ import (
 
 	clientv3 "go.etcd.io/etcd/client/v3"
 
-	"github.com/ha-install/ha-install/provision/schedule"
+	"github.com/ha-install/ha-install/provision/backup/schedule"
 )
 
 func TestOneMasterAtATimeHasTheTurnToRenew(t *testing.T) {

@@ -11,14 +11,14 @@ import (
 	"time"
 
 	"github.com/ha-install/ha-install/inventory"
-	"github.com/ha-install/ha-install/provision/autobackup"
 	"github.com/ha-install/ha-install/provision/backup"
-	"github.com/ha-install/ha-install/provision/copies"
-	"github.com/ha-install/ha-install/provision/phase"
-	"github.com/ha-install/ha-install/provision/schedule"
-	"github.com/ha-install/ha-install/provision/sshconn"
+	"github.com/ha-install/ha-install/provision/backup/copies"
+	"github.com/ha-install/ha-install/provision/backup/schedule"
+	"github.com/ha-install/ha-install/provision/base/phase"
+	"github.com/ha-install/ha-install/provision/remote/sshconn"
+	"github.com/ha-install/ha-install/provision/workflow/timers"
 	"github.com/ha-install/ha-install/templates"
-	"github.com/ha-install/ha-install/test/sshd"
+	"github.com/ha-install/ha-install/test/fake/sshd"
 )
 
 const copyDir = "/var/backups/ha-install"
@@ -36,7 +36,7 @@ func copiesOf(t *testing.T, c *Cluster, server *sshd.Server) *copied {
 	s := &copied{turns: scheduleOf(t, c), at: at, sftp: "sftp://backup@nas" + at}
 	s.withKeys()
 	known := server.KnownHosts(t)
-	s.configure(func(turn *autobackup.ScheduledRun) {
+	s.configure(func(turn *timers.ScheduledRun) {
 		turn.Config.Copies = []templates.ScheduledCopy{
 			{To: s.sftp, Server: &templates.CopyServer{Address: server.Host(), Port: server.Port(), User: "backup", IdentityFiles: []string{server.KeyFile}, KnownHosts: known}},
 			{To: "masters://" + copyDir},

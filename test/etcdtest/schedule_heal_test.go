@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"github.com/ha-install/ha-install/provision/backup"
-	"github.com/ha-install/ha-install/test/sshd"
+	"github.com/ha-install/ha-install/test/fake/sshd"
 )
 
 func TestMastersThatCannotReachEachOtherEachTakeOneBackup(t *testing.T) {

@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/ha-install/ha-install/provision/backup"
-	"github.com/ha-install/ha-install/test/sshd"
+	"github.com/ha-install/ha-install/test/fake/sshd"
 )
 
 // A cluster that was restored to spare hosts has production's name, CA and destination. Only its cluster ID differs.

@@ -8,8 +8,8 @@ import (
 	"time"
 
 	"github.com/ha-install/ha-install/provision/backup"
-	"github.com/ha-install/ha-install/provision/quorum"
-	"github.com/ha-install/ha-install/provision/schedule"
+	"github.com/ha-install/ha-install/provision/backup/schedule"
+	"github.com/ha-install/ha-install/provision/etcd/quorum"
 )
 
 // mark writes a master's ownership marker with the given CA set.

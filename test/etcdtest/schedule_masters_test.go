@@ -8,14 +8,14 @@ import (
 
 	"filippo.io/age"
 
-	"github.com/ha-install/ha-install/provision/autobackup"
-	casPKI "github.com/ha-install/ha-install/provision/pki"
+	casPKI "github.com/ha-install/ha-install/provision/kube/pki"
+	"github.com/ha-install/ha-install/provision/workflow/timers"
 	"github.com/ha-install/ha-install/templates"
-	"github.com/ha-install/ha-install/test/casets"
+	"github.com/ha-install/ha-install/test/helper/casets"
 )
 
 // configure changes every master's timer.
-func (s *turns) configure(change func(*autobackup.ScheduledRun)) {
+func (s *turns) configure(change func(*timers.ScheduledRun)) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for name, turn := range s.of {
@@ -48,7 +48,7 @@ func (s *turns) listen() {
 		address[name] = l.Addr().String()
 		go s.receive(l, name)
 	}
-	s.configure(func(turn *autobackup.ScheduledRun) { turn.Receiver = func(name string) string { return address[name] } })
+	s.configure(func(turn *timers.ScheduledRun) { turn.Receiver = func(name string) string { return address[name] } })
 }
 
 func (s *turns) receive(l net.Listener, name string) {
@@ -96,7 +96,7 @@ func (s *turns) withKeys() {
 		putFiles(s.t, turn.Root, files)
 		s.mark(name, s.ca)
 	}
-	s.configure(func(turn *autobackup.ScheduledRun) {
+	s.configure(func(turn *timers.ScheduledRun) {
 		turn.Config.Recipients = []string{logIdentity.Recipient().String()}
 	})
 }

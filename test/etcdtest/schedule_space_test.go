@@ -9,9 +9,9 @@ import (
 	"testing"
 	"time"
 
-	"github.com/ha-install/ha-install/provision/autobackup"
 	"github.com/ha-install/ha-install/provision/backup"
-	"github.com/ha-install/ha-install/provision/schedule"
+	"github.com/ha-install/ha-install/provision/backup/schedule"
+	"github.com/ha-install/ha-install/provision/workflow/timers"
 )
 
 // diskFor returns a disk of 100 GB on which the kubelet evicts pods as soon as it holds more backups than that.
@@ -69,7 +69,7 @@ func TestBackupFreesSpaceOnAFullDisk(t *testing.T) {
 		t.Run(row.name, func(t *testing.T) {
 			s := scheduleOf(t, c)
 			dir := s.of["cp-1"].Config.Directory
-			s.configure(func(turn *autobackup.ScheduledRun) {
+			s.configure(func(turn *timers.ScheduledRun) {
 				turn.Config.Keep, turn.Config.Daily, turn.Disk = row.keep, row.daily, diskFor(t, dir, row.holds, row.plenty)
 			})
 			now := s.now

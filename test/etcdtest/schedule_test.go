@@ -14,10 +14,10 @@ import (
 
 	"filippo.io/age"
 
-	"github.com/ha-install/ha-install/provision/autobackup"
 	"github.com/ha-install/ha-install/provision/backup"
-	"github.com/ha-install/ha-install/provision/phase"
-	"github.com/ha-install/ha-install/provision/schedule"
+	"github.com/ha-install/ha-install/provision/backup/schedule"
+	"github.com/ha-install/ha-install/provision/base/phase"
+	"github.com/ha-install/ha-install/provision/workflow/timers"
 	"github.com/ha-install/ha-install/templates"
 )
 
@@ -28,7 +28,7 @@ type turns struct {
 	c     *Cluster
 	now   time.Time
 	every time.Duration
-	of    map[string]autobackup.ScheduledRun
+	of    map[string]timers.ScheduledRun
 
 	mu   sync.Mutex
 	deaf map[string]bool // masters whose port for copies is closed
@@ -40,7 +40,7 @@ type turns struct {
 func scheduleOf(t *testing.T, c *Cluster) *turns {
 	t.Helper()
 	every := time.Hour
-	s := &turns{t: t, c: c, now: time.Now().UTC().Truncate(every), every: every, of: map[string]autobackup.ScheduledRun{}, deaf: map[string]bool{}}
+	s := &turns{t: t, c: c, now: time.Now().UTC().Truncate(every), every: every, of: map[string]timers.ScheduledRun{}, deaf: map[string]bool{}}
 	key, err := x509.MarshalECPrivateKey(c.pki.clientCert.PrivateKey.(*ecdsa.PrivateKey))
 	if err != nil {
 		t.Fatal(err)
@@ -60,7 +60,7 @@ func scheduleOf(t *testing.T, c *Cluster) *turns {
 		}
 		writePEM(t, filepath.Join(dir, "healthcheck-client.crt"), "CERTIFICATE", c.pki.clientCert.Certificate[0])
 		writePEM(t, filepath.Join(dir, "healthcheck-client.key"), "EC PRIVATE KEY", key)
-		s.of[m.Name] = autobackup.ScheduledRun{
+		s.of[m.Name] = timers.ScheduledRun{
 			Config: templates.BackupConfig{Cluster: "prod", Every: every, Keep: 2, Directory: filepath.Join(root, templates.BackupDir)},
 			State:  filepath.Join(root, "state.json"), Root: root, Endpoint: m.ClientURL, Now: func() time.Time { return s.now },
 		}

@@ -13,7 +13,7 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/ha-install/ha-install/provision/etcd"
-	"github.com/ha-install/ha-install/provision/quorum"
+	"github.com/ha-install/ha-install/provision/etcd/quorum"
 )
 
 // `recover` relies on this when one master of three returns after a power cut. Its etcd does

@@ -12,8 +12,8 @@ import (
 	"k8s.io/apimachinery/pkg/runtime"
 
 	"github.com/ha-install/ha-install/provision/backup"
-	"github.com/ha-install/ha-install/provision/objects"
-	"github.com/ha-install/ha-install/provision/objects/stored"
+	"github.com/ha-install/ha-install/provision/backup/stored"
+	"github.com/ha-install/ha-install/provision/kube/objects"
 )
 
 // tenant writes and deletes namespaces as an API server does, and remembers their contents before each deletion.

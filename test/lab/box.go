@@ -10,7 +10,7 @@ import (
 	"path/filepath"
 	"strings"
 
-	"github.com/ha-install/ha-install/test/distro"
+	"github.com/ha-install/ha-install/test/lab/distro"
 )
 
 // boxFormat must change whenever this file builds a different box from the same recipe.

@@ -58,7 +58,7 @@ const NamedPackage = "jq"
 // ARM64Dir, in the cache, holds in mirror a copy of the lab's mirror that also serves an arm64 worker.
 const ARM64Dir = "arm64"
 
-// MirrorDir holds what test/software has published.
+// MirrorDir holds what test/lab/software has published.
 func (l *Lab) MirrorDir() string { return filepath.Join(l.Cache, "mirror") }
 
 // FromUpstream reports whether the lab's inventories name no mirror.

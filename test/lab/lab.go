@@ -15,7 +15,7 @@ import (
 
 	"sigs.k8s.io/yaml"
 
-	"github.com/ha-install/ha-install/test/distro"
+	"github.com/ha-install/ha-install/test/lab/distro"
 )
 
 // Host is one row of hosts.yaml.

@@ -9,8 +9,8 @@ import (
 	"time"
 
 	"github.com/ha-install/ha-install/inventory"
-	"github.com/ha-install/ha-install/test/distro"
 	"github.com/ha-install/ha-install/test/lab"
+	"github.com/ha-install/ha-install/test/lab/distro"
 )
 
 func open(t *testing.T) *lab.Lab {

@@ -8,7 +8,7 @@ import (
 	"os/exec"
 	"path/filepath"
 
-	"github.com/ha-install/ha-install/test/record"
+	"github.com/ha-install/ha-install/test/tool/record"
 )
 
 // ReleasedCommit is the last release.

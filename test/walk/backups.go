@@ -1,10 +1,10 @@
 package walk
 
 import (
-	"github.com/ha-install/ha-install/provision/phase"
-	"github.com/ha-install/ha-install/provision/session"
-	"github.com/ha-install/ha-install/provision/snapshot"
-	"github.com/ha-install/ha-install/test/scenario"
+	"github.com/ha-install/ha-install/provision/base/phase"
+	"github.com/ha-install/ha-install/provision/run/session"
+	"github.com/ha-install/ha-install/provision/step/snapshot"
+	"github.com/ha-install/ha-install/test/helper/scenario"
 )
 
 // Backup runs backup create, and returns the backup's path, or "".

@@ -8,10 +8,10 @@ import (
 	"k8s.io/apimachinery/pkg/util/sets"
 
 	"github.com/ha-install/ha-install/provision/backup"
-	"github.com/ha-install/ha-install/provision/state"
-	"github.com/ha-install/ha-install/test/kubeapi"
-	"github.com/ha-install/ha-install/test/scenario"
-	"github.com/ha-install/ha-install/test/sim"
+	"github.com/ha-install/ha-install/provision/run/state"
+	"github.com/ha-install/ha-install/test/fake/kubeapi"
+	"github.com/ha-install/ha-install/test/fake/sim"
+	"github.com/ha-install/ha-install/test/helper/scenario"
 )
 
 // password is the tenant's Secret, which every master must be able to read.

@@ -12,10 +12,10 @@ import (
 	"k8s.io/apimachinery/pkg/types"
 
 	"github.com/ha-install/ha-install/inventory"
-	"github.com/ha-install/ha-install/provision/apply"
-	"github.com/ha-install/ha-install/provision/quorum"
-	"github.com/ha-install/ha-install/test/kubeapi"
-	"github.com/ha-install/ha-install/test/sim"
+	"github.com/ha-install/ha-install/provision/etcd/quorum"
+	"github.com/ha-install/ha-install/provision/workflow/apply"
+	"github.com/ha-install/ha-install/test/fake/kubeapi"
+	"github.com/ha-install/ha-install/test/fake/sim"
 )
 
 func (o *Operator) decay(name, item string) {

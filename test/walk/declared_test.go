@@ -9,12 +9,12 @@ import (
 	"testing"
 
 	"github.com/ha-install/ha-install/inventory"
-	"github.com/ha-install/ha-install/provision/kubehost"
-	"github.com/ha-install/ha-install/provision/node"
-	"github.com/ha-install/ha-install/provision/status"
+	"github.com/ha-install/ha-install/provision/machine/kubehost"
+	"github.com/ha-install/ha-install/provision/report/status"
+	"github.com/ha-install/ha-install/provision/step/node"
 	"github.com/ha-install/ha-install/templates"
-	"github.com/ha-install/ha-install/test/clusters"
-	"github.com/ha-install/ha-install/test/sim"
+	"github.com/ha-install/ha-install/test/fake/sim"
+	"github.com/ha-install/ha-install/test/helper/clusters"
 )
 
 func (o *Operator) warnings() string { return strings.Join(o.Status(o.Current()).Warnings, "\n") }

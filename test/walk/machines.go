@@ -6,8 +6,8 @@ import (
 	"slices"
 
 	"github.com/ha-install/ha-install/inventory"
-	"github.com/ha-install/ha-install/provision/layout"
-	"github.com/ha-install/ha-install/provision/status"
+	"github.com/ha-install/ha-install/provision/machine/layout"
+	"github.com/ha-install/ha-install/provision/report/status"
 )
 
 // MachineMoves are the moves that work on the machines themselves.

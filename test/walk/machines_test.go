@@ -8,17 +8,17 @@ import (
 	"testing"
 	"time"
 
-	"github.com/ha-install/ha-install/cmd/exitcode"
+	"github.com/ha-install/ha-install/cmd/cli/exitcode"
 	"github.com/ha-install/ha-install/inventory"
-	"github.com/ha-install/ha-install/provision/layout"
-	"github.com/ha-install/ha-install/provision/phase"
-	"github.com/ha-install/ha-install/provision/quorum"
-	"github.com/ha-install/ha-install/provision/reboot"
-	"github.com/ha-install/ha-install/provision/status"
+	"github.com/ha-install/ha-install/provision/base/phase"
+	"github.com/ha-install/ha-install/provision/etcd/quorum"
+	"github.com/ha-install/ha-install/provision/machine/layout"
+	"github.com/ha-install/ha-install/provision/report/status"
+	"github.com/ha-install/ha-install/provision/workflow/reboot"
 	"github.com/ha-install/ha-install/templates"
-	"github.com/ha-install/ha-install/test/kubeapi"
-	"github.com/ha-install/ha-install/test/scenario"
-	"github.com/ha-install/ha-install/test/sim"
+	"github.com/ha-install/ha-install/test/fake/kubeapi"
+	"github.com/ha-install/ha-install/test/fake/sim"
+	"github.com/ha-install/ha-install/test/helper/scenario"
 )
 
 const (

@@ -8,10 +8,10 @@ import (
 	"time"
 
 	"github.com/ha-install/ha-install/inventory"
-	"github.com/ha-install/ha-install/provision/session"
-	"github.com/ha-install/ha-install/provision/snapshot"
-	"github.com/ha-install/ha-install/test/scenario"
-	"github.com/ha-install/ha-install/test/sim"
+	"github.com/ha-install/ha-install/provision/run/session"
+	"github.com/ha-install/ha-install/provision/step/snapshot"
+	"github.com/ha-install/ha-install/test/fake/sim"
+	"github.com/ha-install/ha-install/test/helper/scenario"
 )
 
 // moment is what the tenant knows when a write is acknowledged.

@@ -8,8 +8,8 @@ import (
 	"testing"
 
 	"github.com/ha-install/ha-install/inventory"
-	"github.com/ha-install/ha-install/provision/layout"
-	"github.com/ha-install/ha-install/test/clusters"
+	"github.com/ha-install/ha-install/provision/machine/layout"
+	"github.com/ha-install/ha-install/test/helper/clusters"
 )
 
 // Move is one thing that an operator does, or that happens to a host. It has a meaning in every state,

@@ -6,8 +6,8 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/ha-install/ha-install/provision/host"
-	"github.com/ha-install/ha-install/provision/kubehost"
+	"github.com/ha-install/ha-install/provision/machine/kubehost"
+	"github.com/ha-install/ha-install/provision/remote/host"
 )
 
 // A walk accepts any refusal, so this is what notices a verb that always fails.

@@ -5,7 +5,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/ha-install/ha-install/test/sim"
+	"github.com/ha-install/ha-install/test/fake/sim"
 )
 
 const aptInhibits = "APT 0 root 811 apt-get shutdown APT is installing or removing packages block\n"

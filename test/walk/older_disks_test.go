@@ -8,7 +8,7 @@ import (
 	"testing"
 
 	"github.com/ha-install/ha-install/templates"
-	"github.com/ha-install/ha-install/test/sim"
+	"github.com/ha-install/ha-install/test/fake/sim"
 )
 
 // missesEndpoint takes the Which of a move "endpoint".

@@ -14,16 +14,16 @@ import (
 	"k8s.io/apimachinery/pkg/util/sets"
 
 	"github.com/ha-install/ha-install/inventory"
-	"github.com/ha-install/ha-install/provision/failure"
-	"github.com/ha-install/ha-install/provision/layout"
-	"github.com/ha-install/ha-install/provision/phase"
-	"github.com/ha-install/ha-install/provision/quorum"
-	"github.com/ha-install/ha-install/provision/session"
-	"github.com/ha-install/ha-install/provision/state"
-	"github.com/ha-install/ha-install/provision/status"
-	"github.com/ha-install/ha-install/test/fakeclock"
-	"github.com/ha-install/ha-install/test/scenario"
-	"github.com/ha-install/ha-install/test/sim"
+	"github.com/ha-install/ha-install/provision/base/failure"
+	"github.com/ha-install/ha-install/provision/base/phase"
+	"github.com/ha-install/ha-install/provision/etcd/quorum"
+	"github.com/ha-install/ha-install/provision/machine/layout"
+	"github.com/ha-install/ha-install/provision/report/status"
+	"github.com/ha-install/ha-install/provision/run/session"
+	"github.com/ha-install/ha-install/provision/run/state"
+	"github.com/ha-install/ha-install/test/fake/sim"
+	"github.com/ha-install/ha-install/test/helper/fakeclock"
+	"github.com/ha-install/ha-install/test/helper/scenario"
 )
 
 // Operator runs commands on one simulated cluster, and checks what must hold after each.

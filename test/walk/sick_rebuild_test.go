@@ -8,9 +8,9 @@ import (
 
 	admissionv1 "k8s.io/api/admissionregistration/v1"
 
-	"github.com/ha-install/ha-install/provision/phase"
+	"github.com/ha-install/ha-install/provision/base/phase"
 	"github.com/ha-install/ha-install/templates"
-	"github.com/ha-install/ha-install/test/kubeapi"
+	"github.com/ha-install/ha-install/test/fake/kubeapi"
 )
 
 // A rebuild prepares its cluster, and returns the command.

@@ -13,11 +13,11 @@ import (
 	"testing"
 
 	"github.com/ha-install/ha-install/inventory"
-	"github.com/ha-install/ha-install/provision/bundle"
-	"github.com/ha-install/ha-install/provision/upstream"
-	"github.com/ha-install/ha-install/test/clusters"
-	"github.com/ha-install/ha-install/test/scenario"
-	"github.com/ha-install/ha-install/test/sim"
+	"github.com/ha-install/ha-install/provision/software/bundle"
+	"github.com/ha-install/ha-install/provision/software/upstream"
+	"github.com/ha-install/ha-install/test/fake/sim"
+	"github.com/ha-install/ha-install/test/helper/clusters"
+	"github.com/ha-install/ha-install/test/helper/scenario"
 )
 
 // Layout is a cluster to start from. All run clusters.OlderVersion.

@@ -10,12 +10,12 @@ import (
 	certutil "k8s.io/client-go/util/cert"
 
 	"github.com/ha-install/ha-install/inventory"
-	"github.com/ha-install/ha-install/provision/certs"
 	"github.com/ha-install/ha-install/provision/kube"
-	"github.com/ha-install/ha-install/provision/kubehost"
-	"github.com/ha-install/ha-install/provision/layout"
-	"github.com/ha-install/ha-install/provision/status"
-	"github.com/ha-install/ha-install/test/sim"
+	"github.com/ha-install/ha-install/provision/machine/certs"
+	"github.com/ha-install/ha-install/provision/machine/kubehost"
+	"github.com/ha-install/ha-install/provision/machine/layout"
+	"github.com/ha-install/ha-install/provision/report/status"
+	"github.com/ha-install/ha-install/test/fake/sim"
 )
 
 // Damage takes an item from a host, by the Kind and Name that status.Declared gives it. What runs there

@@ -5,8 +5,8 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/ha-install/ha-install/test/kubeapi"
-	"github.com/ha-install/ha-install/test/sim"
+	"github.com/ha-install/ha-install/test/fake/kubeapi"
+	"github.com/ha-install/ha-install/test/fake/sim"
 )
 
 func (o *Operator) nodeText(name string) string {

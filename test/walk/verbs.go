@@ -17,13 +17,13 @@ import (
 	"github.com/spf13/pflag"
 	"sigs.k8s.io/yaml"
 
-	"github.com/ha-install/ha-install/cmd"
 	"github.com/ha-install/ha-install/cmd/cli"
-	"github.com/ha-install/ha-install/cmd/exitcode"
+	"github.com/ha-install/ha-install/cmd/cli/exitcode"
+	cmd "github.com/ha-install/ha-install/cmd/verb"
 	"github.com/ha-install/ha-install/inventory"
 	"github.com/ha-install/ha-install/provision/backup"
-	"github.com/ha-install/ha-install/provision/phase"
-	"github.com/ha-install/ha-install/test/scenario"
+	"github.com/ha-install/ha-install/provision/base/phase"
+	"github.com/ha-install/ha-install/test/helper/scenario"
 )
 
 // command is a line such as status prints it, with the word INVENTORY.

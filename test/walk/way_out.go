@@ -6,12 +6,12 @@ import (
 	"strings"
 
 	"github.com/ha-install/ha-install/inventory"
-	"github.com/ha-install/ha-install/provision/history"
-	"github.com/ha-install/ha-install/provision/quorum"
-	"github.com/ha-install/ha-install/provision/session"
-	"github.com/ha-install/ha-install/provision/status"
-	"github.com/ha-install/ha-install/provision/system"
-	"github.com/ha-install/ha-install/test/scenario"
+	"github.com/ha-install/ha-install/provision/etcd/quorum"
+	"github.com/ha-install/ha-install/provision/machine/system"
+	"github.com/ha-install/ha-install/provision/report/history"
+	"github.com/ha-install/ha-install/provision/report/status"
+	"github.com/ha-install/ha-install/provision/run/session"
+	"github.com/ha-install/ha-install/test/helper/scenario"
 )
 
 // patience is how many commands an operator tries.

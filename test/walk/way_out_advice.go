@@ -4,7 +4,7 @@ import (
 	"regexp"
 	"strings"
 
-	"github.com/ha-install/ha-install/provision/status"
+	"github.com/ha-install/ha-install/provision/report/status"
 )
 
 // A refusal and the JSON of status reach an operator only as text. These read it as an operator would.

@@ -12,15 +12,15 @@ import (
 	admissionv1 "k8s.io/api/admissionregistration/v1"
 
 	"github.com/ha-install/ha-install/inventory"
-	"github.com/ha-install/ha-install/provision/host"
-	"github.com/ha-install/ha-install/provision/kubehost"
-	"github.com/ha-install/ha-install/provision/layout"
-	"github.com/ha-install/ha-install/provision/session"
-	"github.com/ha-install/ha-install/provision/status"
+	"github.com/ha-install/ha-install/provision/machine/kubehost"
+	"github.com/ha-install/ha-install/provision/machine/layout"
+	"github.com/ha-install/ha-install/provision/remote/host"
+	"github.com/ha-install/ha-install/provision/report/status"
+	"github.com/ha-install/ha-install/provision/run/session"
 	"github.com/ha-install/ha-install/templates"
-	"github.com/ha-install/ha-install/test/clusters"
-	"github.com/ha-install/ha-install/test/kubeapi"
-	"github.com/ha-install/ha-install/test/sim"
+	"github.com/ha-install/ha-install/test/fake/kubeapi"
+	"github.com/ha-install/ha-install/test/fake/sim"
+	"github.com/ha-install/ha-install/test/helper/clusters"
 )
 
 // undone is a fault of one host that its cause leaves to a person, or to a command for root that the simulator lacks.

@@ -5,7 +5,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/ha-install/ha-install/provision/layout"
+	"github.com/ha-install/ha-install/provision/machine/layout"
 	"github.com/ha-install/ha-install/templates"
 )
 

@@ -11,9 +11,9 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/ha-install/ha-install/provision/status"
+	"github.com/ha-install/ha-install/provision/report/status"
 	"github.com/ha-install/ha-install/templates"
-	"github.com/ha-install/ha-install/test/scenario"
+	"github.com/ha-install/ha-install/test/helper/scenario"
 )
 
 // situation brings a cluster into a state, or gives it a cause.
@@ -133,7 +133,7 @@ func covered(t *testing.T, what string, names []string, situations map[string]si
 	return slices.Sorted(maps.Keys(situations))
 }
 
-// inspect walks the source of the packages of provision that match dir. Most of those that declare states and causes are internal.
+// inspect walks the source of the packages of provision that match dir.
 func inspect(t *testing.T, dir string, f func(ast.Node)) {
 	names, err := filepath.Glob(filepath.Join("../../provision", dir, "*.go"))
 	if err != nil {
@@ -172,7 +172,7 @@ func named(e ast.Expr, name string) bool {
 
 // declaredStates reads the array that has a name for each state of the table.
 func declaredStates(t *testing.T) (names []string) {
-	inspect(t, "internal/gatekeeper", func(n ast.Node) {
+	inspect(t, "run/gatekeeper", func(n ast.Node) {
 		if v, is := n.(*ast.ValueSpec); is && v.Names[0].Name == "kinds" {
 			names = literals(v.Values[0].(*ast.CompositeLit).Elts...)
 		}
@@ -182,7 +182,7 @@ func declaredStates(t *testing.T) (names []string) {
 
 // declaredCauses finds what status puts into the field Kind: directly, through a function, or from a diagnosis.
 func declaredCauses(t *testing.T) (kinds []string) {
-	inspect(t, "status/internal/*", func(n ast.Node) {
+	inspect(t, "report/status/*", func(n ast.Node) {
 		switch n := n.(type) {
 		case *ast.KeyValueExpr:
 			if named(n.Key, "Kind") {
@@ -198,7 +198,7 @@ func declaredCauses(t *testing.T) (kinds []string) {
 			}
 		}
 	})
-	inspect(t, "internal/diagnose", func(n ast.Node) {
+	inspect(t, "machine/diagnose", func(n ast.Node) {
 		if v, is := n.(*ast.ValueSpec); is && named(v.Type, "Kind") && v.Names[0].Name != "Dependency" { // its cause is elsewhere
 			kinds = append(kinds, literals(v.Values...)...)
 		}

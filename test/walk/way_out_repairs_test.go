@@ -6,11 +6,11 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/ha-install/ha-install/provision/apply"
-	"github.com/ha-install/ha-install/provision/failure"
-	"github.com/ha-install/ha-install/provision/phase"
-	"github.com/ha-install/ha-install/provision/reboot"
-	"github.com/ha-install/ha-install/provision/session"
+	"github.com/ha-install/ha-install/provision/base/failure"
+	"github.com/ha-install/ha-install/provision/base/phase"
+	"github.com/ha-install/ha-install/provision/run/session"
+	"github.com/ha-install/ha-install/provision/workflow/apply"
+	"github.com/ha-install/ha-install/provision/workflow/reboot"
 )
 
 const disarm = "etcd alarms disarm INVENTORY"

@@ -4,8 +4,8 @@ import (
 	"regexp"
 
 	"github.com/ha-install/ha-install/inventory"
-	"github.com/ha-install/ha-install/provision/kubehost"
-	"github.com/ha-install/ha-install/test/clusters"
+	"github.com/ha-install/ha-install/provision/machine/kubehost"
+	"github.com/ha-install/ha-install/test/helper/clusters"
 )
 
 // differences have the words by which status names each state that is no operation.

@@ -14,10 +14,10 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
-	"github.com/ha-install/ha-install/provision/kubehost"
-	"github.com/ha-install/ha-install/provision/layout"
-	"github.com/ha-install/ha-install/provision/phase"
-	"github.com/ha-install/ha-install/test/sim"
+	"github.com/ha-install/ha-install/provision/base/phase"
+	"github.com/ha-install/ha-install/provision/machine/kubehost"
+	"github.com/ha-install/ha-install/provision/machine/layout"
+	"github.com/ha-install/ha-install/test/fake/sim"
 )
 
 // A full database needs more than each fixed limit: 12 minutes to cross the link, and 6 for a pass over the disk.

@@ -1,6 +1,0 @@
-package autobackup
-
-// For the simulator tests, which cannot be in this package.
-var (
-	CopyCredentials = copyCredentials
-)

@@ -1,0 +1,79 @@
+// Package firewall finds the rules that a host's firewall lacks for the cluster, and the commands
+// that add them. It removes only the trust that earlier releases gave the service network.
+// It never reloads a firewall: that would flush the rules of kube-proxy.
+package firewall
+
+import (
+	"context"
+	"fmt"
+	"net/netip"
+	"strings"
+
+	"github.com/ha-install/ha-install/inventory"
+	"github.com/ha-install/ha-install/provision/base/shell"
+	"github.com/ha-install/ha-install/provision/remote/host"
+)
+
+// Phase names the step that makes a Change, and its record of pending reloads.
+const Phase = "firewall"
+
+// Change adds what is missing: first the files, then the commands.
+type Change struct {
+	Files    []host.File
+	Commands [][]string
+	advice   string // replaces the commands for a person
+}
+
+// Empty reports whether nothing is missing.
+func (c Change) Empty() bool { return len(c.Commands) == 0 }
+
+// ByHand tells an administrator how to make the change.
+func (c Change) ByHand() string {
+	if c.advice != "" {
+		return c.advice
+	}
+	var lines []string
+	for _, argv := range c.Commands {
+		lines = append(lines, shell.Quote(argv))
+	}
+	return "run as root: " + strings.Join(lines, "; ")
+}
+
+// ActiveScript prints the firewall that is in charge, if any, and the interface with the address $1.
+// ufw's unit is active on every Ubuntu, so its setting decides.
+const ActiveScript = `if systemctl is-active --quiet firewalld.service; then echo firewalld
+elif grep -qsi '^ENABLED=yes' /etc/ufw/ufw.conf && command -v ufw >/dev/null; then echo ufw
+elif systemctl is-active --quiet nftables.service; then echo nftables
+else exit 0
+fi
+ip -oneline address show to "$1"
+`
+
+// Missing reads a host's active firewall.
+func Missing(ctx context.Context, c *inventory.Cluster, ih inventory.Host, h host.Reader) (Change, error) {
+	out, err := h.Query(ctx, "sh", "-c", ActiveScript, "firewall", ih.InternalAddress)
+	words := strings.Fields(string(out)) // "ufw 2: eth0 inet 198.51.100.11/24 ..."
+	if err != nil || len(words) == 0 {
+		return Change{}, err
+	}
+	if len(words) < 5 {
+		return Change{}, fmt.Errorf("no interface holds %s", ih.InternalAddress)
+	}
+	link, _, _ := strings.Cut(words[2], "@")
+	subnet, _ := netip.ParsePrefix(words[4]) // a point-to-point address has none
+	wanted := rulesFor(c, ih, subnet.Masked())
+	var ipv6 side
+	if c.Spec.Network.DualStack() && ih.Role != inventory.RoleLoadBalancer {
+		if ipv6, err = readIPv6Side(ctx, ih, h, link); err != nil {
+			return Change{}, err
+		}
+		wanted.ipv6 = new(ipv6RulesFor(c, ih, ipv6.subnet))
+	}
+	switch words[0] {
+	case "firewalld":
+		return forBothFamilies(wanted, side{link, subnet.Masked()}, ipv6, func(r rules, s side) (Change, error) { return firewalld(ctx, h, r, s.link, s.subnet) })
+	case "ufw":
+		return forBothFamilies(wanted, side{}, side{}, func(r rules, _ side) (Change, error) { return ufw(ctx, h, r) })
+	}
+	return nftables(ctx, h, wanted, ih.IP())
+}

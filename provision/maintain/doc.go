@@ -1,3 +1,0 @@
-// Package maintain has the workflows of `ha-install etcd`: move the leader,
-// defragment, and disarm alarms.
-package maintain

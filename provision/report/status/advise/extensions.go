@@ -1,0 +1,34 @@
+package advise
+
+import (
+	"slices"
+
+	"github.com/ha-install/ha-install/provision/base/advice"
+	"github.com/ha-install/ha-install/provision/report/status/facts/remedy"
+)
+
+// extensionCauses has one cause for each command. A configuration often holds many webhooks.
+func (c *diagnosis) extensionCauses() (all []remedy.Cause) {
+	add := func(kind string, dead extension) {
+		command, removes := dead.Advice()
+		cause := remedy.Cause{Kind: kind, Text: dead.String(), Fixes: removes}.ShownBy(command, "Start the pods behind that Service.")
+		if removes {
+			cause = cause.Noting("The command removes what an uninstalled program left behind. If you still need the program, install it again instead.")
+		}
+		if !slices.ContainsFunc(all, func(known remedy.Cause) bool { return known.Command == command }) {
+			all = append(all, cause)
+		}
+	}
+	for _, w := range c.st.Extensions.Webhooks {
+		add("webhook-dead", w)
+	}
+	for _, a := range c.st.Extensions.APIs {
+		add("api-unavailable", a)
+	}
+	return all
+}
+
+type extension interface {
+	String() string
+	Advice() (_ advice.Command, removes bool)
+}

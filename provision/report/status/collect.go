@@ -1,0 +1,52 @@
+package status
+
+import (
+	"context"
+	"time"
+
+	"github.com/ha-install/ha-install/provision/base/units"
+	"github.com/ha-install/ha-install/provision/report/status/advise"
+	"github.com/ha-install/ha-install/provision/report/status/facts"
+	"github.com/ha-install/ha-install/provision/report/status/judge"
+	"github.com/ha-install/ha-install/provision/report/status/read"
+	"github.com/ha-install/ha-install/provision/run/session"
+)
+
+// Collect probes everything in parallel and changes nothing. It never fails: missing
+// answers are part of the result. It waits a limited time for hosts that are still
+// connecting, while it queries the others.
+func Collect(ctx context.Context, s *session.Session) Status {
+	began := s.RoundStart()
+	seen := read.Cluster(ctx, s, began)
+	st := publish(seen)
+	st.Schema = Schema
+	st.Cluster = s.Cluster.Metadata.Name
+	st.Took = units.Seconds(time.Since(began).Round(time.Millisecond))
+	st.conclude(&seen)
+	return st
+}
+
+// Evaluate derives State, Operations, Causes, Problems, Warnings and Thresholds from the
+// observed facts. It is deterministic.
+func (st *Status) Evaluate() { st.conclude(st.facts()) }
+
+func (st *Status) conclude(seen *facts.Cluster) {
+	v := judge.Cluster(seen)
+	st.State, st.Operations, st.Zones = v.State, v.Operations, v.Zones
+	st.Problems, st.Warnings, st.Thresholds = v.Problems, v.Warnings, v.Crossed
+	st.Backups = publishBackups(v.Backups)
+	st.MovedAside = movedAside(seen)
+	st.ChangeLog = each(v.ChangeLog, publishSafeChange)
+	st.Causes = each(advise.Causes(seen, v), publishCause)
+	for _, h := range st.Hosts {
+		if h.Renewal != nil {
+			h.Renewal.Trouble = v.RenewalTrouble[h.Name]
+		}
+	}
+	st.Unfinished, st.Superseded = nil, seen.Found.Superseded
+	for _, f := range seen.Found.Findings {
+		if f.State.Unfinished() {
+			st.Unfinished = append(st.Unfinished, Unfinished{f.State.String(), f.Text, f.Command.String(), f.Command})
+		}
+	}
+}

@@ -1,0 +1,27 @@
+package judge
+
+import "github.com/ha-install/ha-install/provision/report/status/facts"
+
+// addons are only warnings: a sick tenant must not keep anybody from repairing or upgrading the cluster.
+func (c *evaluation) addons() {
+	for _, a := range c.st.Addons {
+		if a.Trouble != "" {
+			c.warn("addon %s: %s", a.Name, a.Trouble)
+		}
+	}
+}
+
+// extensions are problems although they are not ours: a dead webhook rejects requests, and without
+// an aggregated API no namespace can be deleted.
+func (c *evaluation) extensions() {
+	e := c.st.Extensions
+	for _, w := range e.Webhooks {
+		c.problem("%s", w)
+	}
+	for _, a := range e.APIs {
+		c.problem("%s", a)
+	}
+	if e.Err != nil {
+		c.problem("could not check webhooks and aggregated APIs: %s", facts.StatusText(e.Err))
+	}
+}

@@ -1,0 +1,63 @@
+package session
+
+import (
+	"context"
+
+	"github.com/ha-install/ha-install/inventory"
+	"github.com/ha-install/ha-install/provision/remote/host"
+	"github.com/ha-install/ha-install/provision/run/gatekeeper"
+	"github.com/ha-install/ha-install/provision/run/state"
+)
+
+// readEndpointChange precedes every workflow. Whatever that renders from the inventory then keeps
+// the old endpoint working.
+func (s *Session) readEndpointChange(ctx context.Context) error {
+	all, err := Gather(ctx, s, s.Connected(s.Cluster.ControlPlanes()), func(ctx context.Context, _ inventory.Host, h host.Host) (*state.EndpointChange, error) {
+		return state.ReadEndpointChange(ctx, h)
+	})
+	var latest *state.EndpointChange
+	for _, own := range all {
+		latest = latest.Later(own)
+	}
+	if err == nil && (latest != nil || s.endpointChange != nil) {
+		s.SetEndpointChange(latest)
+	}
+	return err
+}
+
+// EndpointChange returns the change of the endpoint that is under way, or nil. Only a workflow knows it.
+func (s *Session) EndpointChange() *state.EndpointChange { return s.endpointChange }
+
+// SetEndpointChange gives s.Cluster the other endpoint of a change, or only its own for nil.
+// Nothing else may use the session meanwhile.
+func (s *Session) SetEndpointChange(e *state.EndpointChange) {
+	var other *inventory.EndpointSettings
+	switch own := s.Cluster.EndpointSettings(); {
+	case e == nil:
+	case own.Same(e.To):
+		other = &e.From
+	case own.Same(e.From): // only repairs accept such an inventory
+		other = &e.To
+	}
+	s.endpointChange, s.Cluster = e, s.Cluster.WithFormer(other)
+}
+
+// RequireCurrentEndpoint refuses an inventory that lacks the endpoint to which the cluster is moving.
+func (s *Session) RequireCurrentEndpoint() error {
+	if s.endpointChange == nil {
+		return nil
+	}
+	return gatekeeper.FormerEndpointConflict(s.endpointChange, s.Cluster.EndpointSettings()).OrNil()
+}
+
+// RequireSettledEndpoint refuses while a run that changes the endpoint is interrupted. Between its
+// two runs, it passes.
+//
+// Deprecated: a Workflow asks that before Begin.
+func (s *Session) RequireSettledEndpoint() error {
+	e := s.endpointChange
+	if err := s.RequireCurrentEndpoint(); err != nil || e == nil || e.Stage == state.EndpointMoved {
+		return err
+	}
+	return gatekeeper.InterruptedChange(e)
+}

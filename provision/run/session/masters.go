@@ -1,0 +1,35 @@
+package session
+
+import (
+	"context"
+	"errors"
+	"io/fs"
+
+	"github.com/ha-install/ha-install/inventory"
+	"github.com/ha-install/ha-install/provision/remote/host"
+	"github.com/ha-install/ha-install/provision/run/state"
+)
+
+// ReadMasters inspects all masters in parallel.
+func (s *Session) ReadMasters(ctx context.Context) (map[string]state.Master, error) {
+	seen, err := Gather(ctx, s, s.Cluster.ControlPlanes(), func(ctx context.Context, ih inventory.Host, h host.Host) (state.Master, error) {
+		return state.ReadMaster(ctx, ih, h, s.Cluster.IsAdopted())
+	})
+	state.DropSuperseded(seen)
+	return seen, err
+}
+
+// ReadRestoreNotes reads only the notes and ownership markers of the connected masters.
+func (s *Session) ReadRestoreNotes(ctx context.Context) (map[string]state.Master, error) {
+	seen, err := Gather(ctx, s, s.Connected(s.Cluster.ControlPlanes()), func(ctx context.Context, _ inventory.Host, h host.Host) (m state.Master, err error) {
+		if m.Note, err = state.ReadRestoreNote(ctx, h); err != nil {
+			return m, err
+		}
+		if m.Marker, err = state.ReadMarker(ctx, h); errors.Is(err, fs.ErrNotExist) {
+			return m, nil
+		}
+		return m, err
+	})
+	state.DropSuperseded(seen)
+	return seen, err
+}

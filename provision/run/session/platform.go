@@ -1,0 +1,32 @@
+package session
+
+import (
+	"bytes"
+	"context"
+
+	"github.com/ha-install/ha-install/provision/software/distribution"
+)
+
+// Platform is what decides which software a host gets.
+type Platform struct {
+	Machine string // uname -m
+	distribution.Release
+}
+
+// PlatformScript prints the machine, then os-release.
+const PlatformScript = `uname -m; cat /etc/os-release 2>/dev/null; exit 0`
+
+// Platform asks a host once.
+func (s *Session) Platform(ctx context.Context, name string) (Platform, error) {
+	if p, known := s.platforms.Load(name); known {
+		return p.(Platform), nil
+	}
+	out, err := s.On(name).Query(ctx, "sh", "-c", PlatformScript, "platform")
+	if err != nil {
+		return Platform{}, err
+	}
+	machine, release, _ := bytes.Cut(out, []byte("\n"))
+	p := Platform{string(machine), distribution.Identify(release)}
+	s.platforms.Store(name, p)
+	return p, nil
+}

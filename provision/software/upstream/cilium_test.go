@@ -1,0 +1,28 @@
+package upstream
+
+import (
+	"testing"
+
+	"github.com/ha-install/ha-install/inventory"
+	"github.com/ha-install/ha-install/provision/software/bundle"
+)
+
+func TestTheDefaultCiliumIsPinned(t *testing.T) {
+	var warnings []string
+	f := &Fetcher{pins: pins, warn: func(text string) { warnings = append(warnings, text) }}
+	for _, image := range f.cilium(inventory.DefaultCiliumVersion)[1:] {
+		if pins[image.name] == nil {
+			t.Errorf("%s has no pin", image.name)
+		}
+	}
+	url, sum := CiliumChart(inventory.DefaultCiliumVersion)
+	if err := f.acceptChart(&bundle.Origin{URL: url, SHA256: sum}); err != nil {
+		t.Error(err)
+	}
+	if f.acceptChart(&bundle.Origin{URL: url, SHA256: "other"}) == nil {
+		t.Error("another chart from upstream was accepted")
+	}
+	if err := f.acceptChart(&bundle.Origin{URL: url, SHA256: "other", Mirror: "https://mirror.example.com"}); err != nil || len(warnings) != 1 {
+		t.Errorf("another chart from a mirror: %v, warnings %q", err, warnings)
+	}
+}

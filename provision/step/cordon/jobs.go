@@ -1,0 +1,42 @@
+package cordon
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+
+	corev1 "k8s.io/api/core/v1"
+
+	"github.com/ha-install/ha-install/provision/base/phase"
+	"github.com/ha-install/ha-install/provision/kube"
+	"github.com/ha-install/ha-install/provision/kube/workload"
+)
+
+// awaitJobs lets the Jobs on a cordoned Node finish that an eviction would fail.
+func (d *Drainer) awaitJobs(ctx context.Context, node string) error {
+	if d.Workloads.Jobs == 0 {
+		return nil
+	}
+	waiting, cancel := context.WithTimeout(ctx, d.Workloads.Jobs)
+	defer cancel()
+	var running []string
+	err := phase.Wait(waiting, phase.Check{Name: "the Jobs on " + node, Every: 5 * workloadPoll, Run: d.Session.WithAPI(func(ctx context.Context, client *kube.Client) error {
+		pods, _, err := client.PodsToEvict(ctx, node)
+		if err != nil {
+			return err
+		}
+		now, err := workload.JobsThatWouldFail(ctx, client, slices.DeleteFunc(pods, func(p corev1.Pod) bool { return d.Options.Only != nil && !d.Options.Only(p) }))
+		if err != nil || len(now) == 0 {
+			return err
+		}
+		running = now
+		return errors.New(strings.Join(running, ", "))
+	})})
+	if err == nil || len(running) == 0 || ctx.Err() != nil {
+		return err
+	}
+	return fmt.Errorf("did not drain %s, where Jobs still run after %s: %s\nwhy: they have no retry left, so an eviction would fail them\n"+
+		"run: the same command with a longer --wait-for-jobs, or without that flag to let them fail", node, d.Workloads.Jobs, strings.Join(running, ", "))
+}

@@ -1,0 +1,47 @@
+package cordon
+
+import (
+	"context"
+	"slices"
+
+	corev1 "k8s.io/api/core/v1"
+
+	"github.com/ha-install/ha-install/provision/base/parallel"
+	"github.com/ha-install/ha-install/provision/base/phase"
+	"github.com/ha-install/ha-install/provision/base/phase/steps"
+	"github.com/ha-install/ha-install/provision/kube"
+	"github.com/ha-install/ha-install/provision/run/session"
+	"github.com/ha-install/ha-install/provision/run/session/fetch"
+)
+
+// LiftStale lifts those of our cordons whose operation is over, as the gatekeeper found it. With owners, it
+// lifts only theirs. A caller that replaces etcd's data names that step in After.
+func LiftStale(s *session.Session, owners ...string) phase.Phase {
+	kept := func(n corev1.Node) bool {
+		wanted := len(owners) == 0 || slices.Contains(owners, n.Annotations[kube.CordonedBy])
+		return !wanted || !s.Admission().StaleCordon(s.Cluster, n)
+	}
+	return PastDeadWebhooks(s, steps.Over(phase.Phase{Name: "stale-cordons"}, steps.Items[corev1.Node]{
+		Due: func(ctx context.Context) ([]corev1.Node, error) {
+			nodes, err := fetch.Nodes(ctx, s)
+			return slices.DeleteFunc(slices.Clone(nodes), kept), err
+		},
+		Do: func(ctx context.Context, due []corev1.Node) error { return lift(ctx, s, due) },
+		Explain: func(n corev1.Node) phase.Change {
+			text := "takes pods again; its cordon is from an earlier " + n.Annotations[kube.CordonedBy]
+			return phase.Change{Kind: phase.ChangeObject, Name: "Node " + n.Name, Text: text}
+		},
+	}))
+}
+
+// lift uncordons the Nodes at the same time, each in the name of the operation that cordoned it.
+func lift(ctx context.Context, s *session.Session, nodes []corev1.Node) error {
+	client, err := s.AnyAPI(ctx)
+	if err != nil {
+		return err
+	}
+	return parallel.Each(requestsAtOnce, nodes, func(n corev1.Node) error {
+		_, err := client.Uncordon(ctx, n.Name, n.Annotations[kube.CordonedBy])
+		return err
+	})
+}

@@ -1,0 +1,56 @@
+package node
+
+import (
+	"github.com/ha-install/ha-install/inventory"
+	"github.com/ha-install/ha-install/provision/run/state"
+)
+
+// HostFacts is what a host's disk says about the cluster, read before
+// anything is decided.
+type HostFacts struct {
+	Marker  state.Marker
+	Etcd    bool   // an etcd manifest or data directory
+	Node    bool   // a kubelet was configured: the host is, or was, a Node
+	version string // of the API server's manifest; "" for none
+	// versionErr is the error from parsing that manifest.
+	versionErr error
+	// Adopted is set if the host has layout.AdoptedFile, and the inventory spec.adopted.
+	Adopted       bool
+	ourEncryption bool // the host has the encryption file that ha-install generates
+	// UpgradeInterrupted is set if an upgrade of this host started and did not finish.
+	UpgradeInterrupted bool
+	// Balances is set if keepalived is configured, so the host holds the VIP or can take it.
+	Balances bool
+	RouterID int // the VRRP router ID in that configuration
+	// advertised is the VIP in that configuration's adverts.
+	advertised string
+	// source is the address that those adverts come from.
+	source string
+	// foreignVRRP is set if ha-install did not write that configuration.
+	foreignVRRP bool
+	// HoldsVIP is read only when the set of balancers or the router ID changes.
+	HoldsVIP bool
+	// leftBehind is set for a worker that missed a rotation of the CAs.
+	leftBehind bool
+	// RepairNode and RepairNetwork are set by apply if the host's Node, or its pod network, may be
+	// damaged.
+	RepairNode, RepairNetwork bool
+	// Expels means that its Node is to get a taint that deletes pods.
+	Expels bool
+	traits traits
+}
+
+// StartingPoint is where a run of apply starts from.
+type StartingPoint struct {
+	// Established is set if the cluster has been up. Every master then joins it or has joined.
+	Established bool
+	// First is the master that bootstraps the cluster; unused once it is established.
+	First inventory.Host
+	// InitStarted is set if kubeadm init has started on First.
+	InitStarted bool
+}
+
+// KnownToPeers reports whether the host is a balancer at the address that it has now.
+func (f HostFacts) KnownToPeers(ih inventory.Host) bool {
+	return f.Balances && (f.source == "" || f.source == ih.IP().String())
+}

@@ -1,0 +1,70 @@
+package spare
+
+import (
+	"context"
+	"slices"
+
+	"github.com/ha-install/ha-install/provision/base/phase"
+	"github.com/ha-install/ha-install/provision/kube"
+	"github.com/ha-install/ha-install/provision/kube/admission"
+	"github.com/ha-install/ha-install/provision/run/session"
+)
+
+// Apart takes the phases of sick hosts out of the serial stages, each into a stage of its own, where a failure
+// leaves the host out. The order stays, and a host that was sound still stops the run if its change harms it.
+func Apart(sick map[string]error, stages ...phase.Stage) (all []phase.Stage) {
+	ofSick := func(p phase.Phase) bool { return sick[p.Host] != nil }
+	for _, stage := range stages {
+		if stage.Parallel || !slices.ContainsFunc(stage.Phases, ofSick) {
+			all = append(all, stage)
+			continue
+		}
+		for _, p := range stage.Phases {
+			all = append(all, phase.Stage{Phases: []phase.Phase{p}, Parallel: ofSick(p)})
+		}
+	}
+	return all
+}
+
+// DespiteWebhooks returns a step that a dead admission webhook does not stop. Its Do must be safe to repeat.
+func DespiteWebhooks(s *session.Session, p phase.Phase) phase.Phase {
+	if done := p.Done; done != nil {
+		p.Done = func(ctx context.Context) (bool, error) {
+			is, err := done(ctx)
+			if admission.Unanswered(err) { // it has rejected a dry run
+				return false, nil
+			}
+			return is, err
+		}
+	}
+	if do := p.Do; do != nil {
+		p.Do = s.WithAPI(func(ctx context.Context, client *kube.Client) error {
+			return admission.DespiteDeadWebhooks(ctx, client, do)
+		})
+	}
+	return p
+}
+
+// WatchingVerify is Watching for the step among apply's that waits for all nodes.
+func WatchingVerify(s *session.Session, stages []phase.Stage) []phase.Stage {
+	for _, stage := range stages {
+		for i, p := range stage.Phases {
+			if p.Name == "verify" {
+				stage.Phases[i] = Watching(s, p)
+			}
+		}
+	}
+	return stages
+}
+
+// RunApply runs apply's steps at the end of a repair, whose CanSpare must hold for workers only. They try to repair
+// sick workers too, but go on if that fails. Dead webhooks are bypassed meanwhile,
+// because they would reject the Node of a joining host.
+func RunApply(ctx context.Context, s *session.Session, run *phase.Runner, stages []phase.Stage) error {
+	stages = WatchingVerify(s, Apart(Sick(ctx, s, s.Cluster.Workers()), stages...))
+	client, err := s.AnyAPI(ctx)
+	if err != nil { // the steps wait for it, and say why
+		return run.Run(ctx, stages)
+	}
+	return admission.WithoutDeadWebhooks(ctx, client, run.Notify, func(ctx context.Context) error { return run.Run(ctx, stages) })
+}

@@ -1,0 +1,132 @@
+package members
+
+import (
+	"cmp"
+	"context"
+	"slices"
+	"strings"
+
+	"github.com/ha-install/ha-install/inventory"
+	"github.com/ha-install/ha-install/provision/base/failure"
+	"github.com/ha-install/ha-install/provision/base/phase"
+	"github.com/ha-install/ha-install/provision/etcd"
+	"github.com/ha-install/ha-install/provision/etcd/quorum"
+	"github.com/ha-install/ha-install/provision/kube"
+	"github.com/ha-install/ha-install/provision/machine/layout"
+	"github.com/ha-install/ha-install/provision/run/session"
+	"github.com/ha-install/ha-install/provision/run/session/fetch"
+	"github.com/ha-install/ha-install/provision/step/balancer"
+	"github.com/ha-install/ha-install/provision/step/cordon"
+	"github.com/ha-install/ha-install/provision/step/hold"
+	"github.com/ha-install/ha-install/provision/step/node"
+	"github.com/ha-install/ha-install/provision/step/rejoin"
+)
+
+// Remove removes a live host from a running cluster. It drains the host, drops it from the
+// balancers, removes its etcd member by ID before stopping it, and cleans it. A later
+// apply rejoins the host if the inventory still lists it. Remove needs every host, is
+// idempotent and resumes an interrupted run.
+func Remove(o RemoveOptions) session.Workflow {
+	o.DrainTimeout = cmp.Or(o.DrainTimeout, cordon.DefaultDrainTimeout)
+	return session.Workflow{Verb: "remove", Includes: func(ih inventory.Host) bool { return ih.Name == o.Host }, Open: func(_ context.Context, s *session.Session) (session.Job, error) {
+		r := &removal{current: &node.Kit{Session: s}, RemoveOptions: o}
+		leaving := inventory.NotIn(inventory.WithoutHost(s.Cluster, o.Host), s.Cluster.Spec.Hosts)
+		return session.Job{Without: leaving, KeepsMasters: onlyWorkers(leaving), Begin: r.begin, Stages: r.stages, Inputs: r.current.PlanInputs}, requireSurvivors(s, nil, nil)
+	}}
+}
+
+// begin probes the host's state in the cluster.
+func (r *removal) begin(ctx context.Context) (err error) {
+	if r.leaving, err = FindRemovable(r.current.Cluster, r.Host); err != nil {
+		return err
+	}
+	if err := r.current.Survey(ctx); err != nil {
+		return err
+	}
+	if !r.current.Established {
+		return &failure.ConflictError{What: "no master of the inventory is part of a running cluster", Why: "there is no cluster to remove " + r.Host + " from",
+			Run: "ha-install reset INVENTORY, if you want to clean the hosts"}
+	}
+	r.owned = r.current.Facts[r.Host].Marker.Cluster == r.current.Cluster.Metadata.Name
+	r.remaining = remainingHosts(r.current, []string{r.Host})
+	r.drainer = &cordon.Drainer{
+		Session: r.remaining.Session, Owner: removeCordonOwner, Workloads: r.Workloads,
+		Options: kube.DrainOptions{Timeout: r.DrainTimeout, Force: r.DeleteUnmanaged},
+	}
+	if err := r.probeMembership(ctx); err != nil {
+		return err
+	}
+	r.drains, err = r.canDrain(ctx)
+	return err
+}
+
+// probeMembership looks up the host's etcd member and Node.
+func (r *removal) probeMembership(ctx context.Context) (err error) {
+	if r.leaving.Role == inventory.RoleControlPlane {
+		v, err := r.current.Etcd.Gate(ctx, quorum.Want{What: "probe " + r.Host, Learners: quorum.AnyLearners}, etcd.PreGateBudget)
+		if err != nil {
+			return err
+		}
+		if m, ok := v.Find(0, layout.PeerURL(r.leaving)); ok {
+			r.member = m
+		}
+		if err := r.refuseEmptiedMembers(v); err != nil {
+			return err
+		}
+	}
+	r.node, err = fetch.HasNode(ctx, r.remaining.Session, r.Host)
+	return err
+}
+
+// refuseEmptiedMembers refuses while another member's host was reinstalled: the gates after the removal would not pass.
+func (r *removal) refuseEmptiedMembers(v quorum.Verdict) error {
+	var emptied []string
+	for _, ih := range r.current.Remaining(r.current.Cluster.ControlPlanes()) {
+		if m, _ := v.Find(0, layout.PeerURL(ih)); m.ID != 0 && r.current.Facts[ih.Name].Marker.Cluster == "" {
+			emptied = append(emptied, ih.Name)
+		}
+	}
+	if len(emptied) == 0 || slices.Equal(emptied, []string{r.Host}) {
+		return nil
+	}
+	return &failure.ConflictError{
+		What: "etcd still counts hosts that have lost their files: " + strings.Join(emptied, ", "), Why: "they do not vote, so the cluster must be repaired first",
+		Run: "ha-install replace INVENTORY " + strings.Join(emptied, " "),
+	}
+}
+
+func (r *removal) stages() []phase.Stage {
+	if r.leaving.Role == inventory.RoleWorker {
+		return []phase.Stage{
+			phase.One(r.rehearse()),
+			phase.One(r.ready()),
+			phase.Chain(r.drain(), r.awaitWorkloads()),
+			phase.One(r.clean()),
+			phase.One(r.deleteNode()),
+			phase.One(r.markRemoved()),
+			phase.One(verifyRemaining(r.remaining)),
+		}
+	}
+	stages := []phase.Stage{
+		phase.One(r.rehearse()),
+		phase.One(r.ready()),
+		phase.One(node.EnsureSecrets(r.remaining)),
+		phase.One(r.snapshot()),
+		phase.Chain(r.drain(), r.awaitWorkloads()),
+	}
+	if r.current.Cluster.Balances(r.leaving) {
+		stages = append(stages, phase.One(balancer.Retire(r.current.Session, r.leaving, balancer.OneVIPHolder(r.remaining))))
+	} else if hold.HasKeepalived(r.current.Cluster, r.leaving) { // it would take a former VIP once its peers forget it
+		retire := balancer.RetireFormer(r.current.Session, r.current.Cluster)
+		retire.Phases = slices.DeleteFunc(retire.Phases, func(p phase.Phase) bool { return p.Host != r.leaving.Name })
+		stages = append(stages, retire)
+	}
+	return append(append(stages, rejoin.UpdateBalancers(r.remaining)...),
+		phase.One(r.removeMember()),
+		phase.One(r.clean()),
+		phase.One(r.deleteNode()),
+		phase.One(pruneCertSANs(r.remaining, r.current.Cluster)),
+		phase.One(r.markRemoved()),
+		phase.One(verifyRemaining(r.remaining)),
+	)
+}

@@ -1,0 +1,278 @@
+package recovery
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/ha-install/ha-install/inventory"
+	"github.com/ha-install/ha-install/provision/base/failure"
+	"github.com/ha-install/ha-install/provision/base/phase"
+	"github.com/ha-install/ha-install/provision/etcd"
+	"github.com/ha-install/ha-install/provision/report/status"
+	"github.com/ha-install/ha-install/provision/run/gatekeeper"
+	"github.com/ha-install/ha-install/provision/run/session"
+	"github.com/ha-install/ha-install/provision/run/state"
+	"github.com/ha-install/ha-install/provision/step/node"
+	"github.com/ha-install/ha-install/provision/step/rejoin"
+	"github.com/ha-install/ha-install/provision/step/snapshot"
+	"github.com/ha-install/ha-install/provision/step/spare"
+)
+
+// Workflow restores quorum on the reachable masters with the least data loss, then joins
+// bare ones. It resumes an interrupted run. If the cluster has quorum, it only joins the
+// masters that do not vote. Before rebuilding etcd, it returns *ConflictError unless every
+// unreachable master and balancer is declared lost, and *AliveError if one responds to a
+// probe. It finishes without the hosts that are sick, and names them in its error.
+func Workflow(o Options) session.Workflow {
+	open := func(_ context.Context, s *session.Session) (session.Job, error) {
+		rc, err := newRecovery(s, o)
+		if err != nil {
+			return session.Job{}, err
+		}
+		// Each step of a recovery changes what the next one finds, so there is no fixed list.
+		return session.Job{
+			Hosts: rc.Session, Begin: rc.begin, Safe: rc.mayGoOn, Then: rc.noLateRefusal(rc.execute), Preview: rc.preview,
+			Inputs: rc.PlanInputs, Summary: rc.summary,
+		}, nil
+	}
+	return session.Workflow{Verb: "recover", Includes: notWorker, DuringRestore: true, CanSpare: spare.NotMaster, Open: open}
+}
+
+// Plan returns what the workflow would do, and by which way. tell receives the
+// observed state and the expected data loss.
+func Plan(ctx context.Context, s *session.Session, o Options, tell func(string)) (session.Plan, Way, error) {
+	var way Way
+	o.planned = &way
+	p, err := Workflow(o).Plan(ctx, s, tell)
+	return p, way, err
+}
+
+// newRecovery narrows the session to the reachable hosts.
+func newRecovery(s *session.Session, o Options) (*recovery, error) {
+	if len(s.Connected(s.Cluster.ControlPlanes())) == 0 {
+		if err := s.RequireMasters(); err != nil {
+			return nil, err
+		}
+	}
+	here := s.ConnectedSubset()
+	here.ExpectMembers(s.Cluster)
+	return &recovery{Kit: &node.Kit{Session: here}, Options: o, fullInventory: s.Cluster}, nil
+}
+
+func notWorker(ih inventory.Host) bool { return ih.Role != inventory.RoleWorker }
+
+// begin refuses while a master that was stopped on purpose could simply return.
+func (rc *recovery) begin(ctx context.Context) error {
+	snapshot.FetchAtEnd(rc.Session, rc.Backup)
+	found := rc.Admission()
+	for _, ih := range rc.Cluster.ControlPlanes() {
+		if a, out := found.AbsenceOf(ih.Name); out && !a.Runs && found.Note == nil {
+			return found.ShortOfMaster
+		}
+	}
+	rc.moved = found.Has(gatekeeper.AddressChange)
+	if rc.moved && found.Note == nil {
+		return found.Limit.Refusal
+	}
+	if rc.moved && len(found.Moved) < len(rc.Cluster.ControlPlanes()) {
+		rc.atOldAddress = found.Moved
+	}
+	return rc.assess(ctx)
+}
+
+// assess probes every member and data directory, and chooses the way.
+func (rc *recovery) assess(ctx context.Context) (err error) {
+	requireDead, stop := rc.probeLost(ctx)
+	defer stop()
+	if rc.seen, err = rc.ReadMasters(ctx); err != nil {
+		return err
+	}
+	rc.outside = rejoin.OutsideWorkers(ctx, rc.Session)
+	rc.verdict = rc.Etcd.ProbeSettled(ctx, etcd.Options{ReadOnly: true, Inputs: true})
+	if err := state.RejectAbandonedRestore(rc.fullInventory, rc.seen); err != nil {
+		return err
+	}
+	if rc.note = rc.lastNote(); rc.note != nil && rc.note.NewHosts && !rc.note.Done {
+		return state.UnfinishedRestoreError(*rc.note, "its hosts")
+	}
+	rc.full = rc.isFull(ctx)
+	rc.findSick(ctx)
+	if err := rc.findBackups(ctx); err != nil {
+		return err
+	}
+	rc.facts = rc.gather()
+	away := inventory.NotIn(rc.Cluster, rc.fullInventory.Spec.Hosts)
+	if err := status.RequireEtcdAccess(ctx, rc.Session, rc.verdict, rc.reusableMasters(), away); err != nil {
+		return err
+	}
+	if err := rc.findDamage(ctx); err != nil {
+		return err
+	}
+	if err := status.RequireValidCertificates(ctx, rc.Session, rc.reusableMasters(), away); err != nil {
+		return err
+	}
+	rc.findDeposed(ctx)
+	chosen := rc.Way
+	if rc.moved && chosen == WayNone && !rc.facts.interrupted && !rc.facts.quorum {
+		chosen = WaySurvivor
+	}
+	if err := rc.considerArchive(ctx, chosen); err != nil {
+		return err
+	}
+	if err := rc.chooseWay(ctx, chosen); err != nil {
+		return err
+	}
+	return rc.checkLost(requireDead)
+}
+
+// noLateRefusal keeps the promise that a refusal changes nothing. A recovery decides again after each of its parts, so a
+// conflict may show only when hosts have changed. It is a failure then.
+func (rc *recovery) noLateRefusal(work func(context.Context, *phase.Runner) error) func(context.Context, *phase.Runner) error {
+	return func(ctx context.Context, run *phase.Runner) error {
+		err := work(ctx, run)
+		if step, is := errors.AsType[*phase.Error](err); is && step.Phase == "verify-pods" { // it says that the data is restored, as for restore
+			return err
+		}
+		if rc.Unchanged() || !errors.As(err, new(*failure.ConflictError)) {
+			return err
+		}
+		return errors.New(err.Error())
+	}
+}
+
+// execute carries out the chosen way, until every reachable master votes.
+func (rc *recovery) execute(ctx context.Context, run *phase.Runner) error {
+	if err := rc.announce(ctx, run, "look"); err != nil {
+		return err
+	}
+	if err := rc.checkApproved(); err != nil {
+		return err
+	}
+	if err := rc.startMembers(ctx, run); err != nil {
+		return err
+	}
+	switch rc.way {
+	case WaySurvivor, WayBackup, WayFinish:
+		if err := rc.rebuild(ctx, run); err != nil {
+			return err
+		}
+	case WayClean:
+		if err := run.Run(ctx, rc.resetReturned()); err != nil {
+			return err
+		}
+	}
+	if rollBack := rc.abandonIfQuorate(); len(rollBack) > 0 {
+		if err := run.Run(ctx, rollBack); err != nil {
+			return err
+		}
+	}
+	if err := rc.joinBareMasters(ctx, run); err != nil {
+		return err
+	}
+	return rc.reportSick()
+}
+
+// startMembers starts the members that are stopped, and reads the data of those that stay
+// silent. Either may change the way.
+func (rc *recovery) startMembers(ctx context.Context, run *phase.Runner) error {
+	if repair := rc.repairSoftware(); len(repair) > 0 {
+		if err := run.Run(ctx, repair); err != nil {
+			return err
+		}
+		if err := rc.reassess(ctx, run); err != nil {
+			return err
+		}
+	}
+	if restart := rc.restartUnresponsive(); rc.way == WaySurvivor && !rc.moved && len(restart) > 0 {
+		if err := run.Run(ctx, restart); err != nil {
+			return err
+		}
+		if err := rc.reassess(ctx, run); err != nil {
+			return err
+		}
+	}
+	switch {
+	case rc.way == WayBringBack:
+		if err := run.Run(ctx, rc.bringBack()); err != nil {
+			return err
+		}
+		if err := rc.requireRestartable(); err != nil {
+			return err
+		}
+		if err := run.Run(ctx, rc.awaitQuorum("brought back")); err != nil {
+			return fmt.Errorf("%w\nthe started members did not reach quorum; --way survivor rebuilds the cluster from the most advanced one", err)
+		}
+		rc.Way = WayNone
+		err := rc.reassess(ctx, run)
+		if rc.full && err != nil {
+			return fmt.Errorf("the members run again, and %w", err)
+		}
+		return err
+	case rc.way == WaySurvivor && len(rc.unresponsive()) > 0:
+		if err := run.Run(ctx, rc.takeOfflineSnapshots()); err != nil {
+			return err
+		}
+		return rc.reassess(ctx, run)
+	}
+	return nil
+}
+
+// reassess chooses the way again after members were started: they may now report a
+// revision or have quorum.
+func (rc *recovery) reassess(ctx context.Context, run *phase.Runner) error {
+	if err := rc.assess(ctx); err != nil {
+		return err
+	}
+	if err := rc.announce(ctx, run, "look-again"); err != nil {
+		return err
+	}
+	if rc.way.rebuilds() {
+		return rc.checkApproved()
+	}
+	return nil
+}
+
+// preview returns the steps of the chosen way, for a plan.
+func (rc *recovery) preview(ctx context.Context) ([]phase.Stage, error) {
+	if rc.planned != nil {
+		*rc.planned = rc.way
+	}
+	var stages []phase.Stage
+	switch rc.way {
+	case WayBringBack:
+		stages = append(rc.bringBack(), rc.awaitQuorum("brought back")...)
+	case WayClean:
+		stages = rc.resetReturned()
+	case WaySurvivor, WayBackup, WayFinish:
+		r, err := rc.predictRestore(ctx)
+		if err != nil {
+			return nil, err
+		}
+		if err := r.Begin(ctx); err != nil {
+			return nil, err
+		}
+		if rc.way == WaySurvivor {
+			stages = slices.Concat(
+				rc.restartUnresponsive(),
+				rc.takeOfflineSnapshots(),
+				[]phase.Stage{phase.One(rc.snapshotSurvivor(new(snapshot.Kept)))},
+				rc.removeOfflineSnapshots(),
+			)
+		}
+		stages = append(stages, r.Stages()...)
+	}
+	stages = slices.Concat(rc.repairSoftware(), stages, rc.abandonIfQuorate())
+	if bare := rc.facts.names(func(m recoveryMaster) bool { return m.bare || m.returned }); len(bare) > 0 && len(rc.facts.excluded) == 0 {
+		stages = append(stages, phase.One(phase.Phase{
+			Name: "apply", Do: func(context.Context) error { return session.ErrReadOnly },
+			Explain: phase.Explains(phase.Change{
+				Kind: phase.ChangeMembership, Name: strings.Join(bare, ", "),
+				Text: "join, by all that ha-install apply does",
+			}),
+		}))
+	}
+	return stages, nil
+}

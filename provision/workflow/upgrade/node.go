@@ -1,0 +1,115 @@
+package upgrade
+
+import (
+	"context"
+	"fmt"
+	"path"
+	"slices"
+	"strings"
+
+	"github.com/ha-install/ha-install/inventory"
+	"github.com/ha-install/ha-install/provision/base/failure"
+	"github.com/ha-install/ha-install/provision/base/phase"
+	"github.com/ha-install/ha-install/provision/kube"
+	"github.com/ha-install/ha-install/provision/machine/hostfiles"
+	"github.com/ha-install/ha-install/provision/machine/kubehost"
+	"github.com/ha-install/ha-install/provision/machine/layout"
+	"github.com/ha-install/ha-install/provision/software/bundle"
+	"github.com/ha-install/ha-install/provision/step/node"
+	"github.com/ha-install/ha-install/templates"
+)
+
+// stagedFunctions defines shell functions that take the staging directory. beside links
+// each file next to its destination, settle renames it into place, and forget removes
+// leftovers. Across file systems, beside copies and syncs file by file. Otherwise the
+// renames would flush everything at once and stall other writers such as etcd: 8 s for
+// 240 MB at 30 MB/s.
+const stagedFunctions = `waiting() {
+	[ ! -d "$1" ] || (cd "$1" && find . -type f) | while read -r f; do
+		[ "$1/$f" -ef "/$f" ] || printf '%s\n' "$f"
+	done
+}
+beside() {
+	waiting "$1" | while read -r f; do
+		ln -f -- "$1/$f" "/$f.ha-install" 2>/dev/null && continue
+		cp -p -- "$1/$f" "/$f.ha-install"
+		sync -- "/$f.ha-install"
+	done
+}
+settle() { waiting "$1" | while read -r f; do mv -f -- "/$f.ha-install" "/$f"; done; }
+forget() { waiting "$1" | while read -r f; do rm -f -- "/$f.ha-install"; done; }
+`
+
+// markUpgradeScript creates the marker file of an upgrade in progress.
+const markUpgradeScript = `mkdir -p -m 0700 -- "$(dirname ` + layout.UpgradeMarkerFile + `)"
+: > ` + layout.UpgradeMarkerFile + `
+sync -- ` + layout.UpgradeMarkerFile + `
+`
+
+// runtimeBinaries require a containerd restart when they change.
+var runtimeBinaries = []string{"containerd", "containerd-shim-runc-v2", "runc"}
+
+// reconfigureRuntime updates the node's configuration files. It returns "restart" if the
+// script must restart containerd for new binaries, otherwise "keep".
+func (u *clusterUpgrade) reconfigureRuntime(ctx context.Context, ih inventory.Host) (string, error) {
+	h := u.On(ih.Name)
+	if err := hostfiles.KeepCopy(ctx, h, kubehost.KubeletConfig); err != nil {
+		return "", err
+	}
+	if u.UsesOurKubelet(ih) { // the script reloads systemd
+		return "keep", hostfiles.Put(ctx, h, hostfiles.FromTemplates([]templates.File{templates.OurKubelet()}))
+	}
+	p := node.Configure(u.Kit, ih)
+	done, err := p.Done(ctx)
+	if err == nil && !done {
+		err = p.Do(ctx)
+	}
+	if err != nil {
+		return "", err
+	}
+	outdated, err := u.binariesToReplace(ctx, ih)
+	for _, item := range outdated {
+		if slices.Contains(runtimeBinaries, path.Base(item.Dest)) {
+			return "restart", err
+		}
+	}
+	return "keep", err
+}
+
+// imagesPresent checks that a host still has the images just before its upgrade. A kubelet
+// that is low on disk space deletes unused images.
+func (u *clusterUpgrade) imagesPresent(ih inventory.Host) phase.Check {
+	return phase.Check{Name: "the images on " + ih.Name, Run: func(ctx context.Context) error {
+		missing, err := node.MissingImagesWith(ctx, u.Kit, ih, u.optionalImages()...)
+		if err == nil && len(missing) == 0 && u.takesEtcdStep && ih.Role == inventory.RoleControlPlane {
+			missing, err = node.MissingImagesWith(ctx, u.onward[0].Kit, ih, bundle.PurposeEtcdStep)
+		}
+		if err != nil || len(missing) == 0 {
+			return err
+		}
+		var names []string
+		for _, item := range missing {
+			names = append(names, item.Images...)
+		}
+		return phase.Final(&failure.ConflictError{
+			What: fmt.Sprintf("%s had %s when this run began, but they are gone", ih.Name, strings.Join(names, ", ")),
+			Why:  "a kubelet deletes unused images when its disk is more than 85 % full; an operator may also have deleted them",
+			Run:  "see `df -h /var/lib/containerd` on " + ih.Name + ", then run the same command again: it imports them once more",
+		})
+	}}
+}
+
+// kubeletAtVersion checks that a Node reports kubelet version to.
+func (u *clusterUpgrade) kubeletAtVersion(ih inventory.Host, to string) phase.Check {
+	return phase.Check{Name: "the kubelet of " + ih.Name + " to report " + to, Run: u.WithAPI(func(ctx context.Context, client *kube.Client) error {
+		return client.KubeletHasVersion(ctx, ih.Name, to)
+	})}
+}
+
+// versionChange formats a version change, or the single version if it is unchanged.
+func versionChange(is, to string) string {
+	if is == to {
+		return to
+	}
+	return is + " -> " + to
+}
