@@ -1,5 +1,7 @@
 // Package backup stores, verifies and prunes a cluster's backups on the local file
 // system. It knows nothing about hosts.
+//
+// Its folder has all that knows a backup's format, or how a backup is stored and carried.
 package backup
 
 import (

@@ -6,4 +6,6 @@
 // are not enough. kubeadm wants all members healthy in some releases and only a majority
 // in others. etcd counts a frozen member as connected for a while, and a learner reports
 // healthy after quorum is lost.
+//
+// Its folder has all that knows etcd and quorum.
 package etcd

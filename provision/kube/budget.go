@@ -13,8 +13,6 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/labels"
 	"k8s.io/apimachinery/pkg/util/intstr"
-
-	"github.com/ha-install/ha-install/provision/kube/podlist"
 )
 
 // Budget is a PodDisruptionBudget that would block a drain.
@@ -42,15 +40,15 @@ func (c *Client) Budgets(ctx context.Context, nodes []string) ([]Budget, error) 
 	if len(closed) == 0 {
 		return nil, nil
 	}
-	var scopes []podlist.Scope
+	var scopes []PodScope
 	for _, b := range closed {
-		scope := podlist.Scope{Namespace: b.Namespace}
+		scope := PodScope{Namespace: b.Namespace}
 		if selector, err := metav1.LabelSelectorAsSelector(b.Spec.Selector); err == nil { // guards reports a bad one
 			scope.Labels = selector.String()
 		}
 		scopes = append(scopes, scope)
 	}
-	pods, err := podlist.In(ctx, c, scopes, podlist.Scheduled)
+	pods, err := PodsIn(ctx, c, scopes, ScheduledPods)
 	if err != nil {
 		return nil, err
 	}

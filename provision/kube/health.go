@@ -14,7 +14,6 @@ import (
 	"github.com/ha-install/ha-install/inventory"
 	"github.com/ha-install/ha-install/provision/base/oneshot"
 	"github.com/ha-install/ha-install/provision/base/units"
-	"github.com/ha-install/ha-install/provision/kube/podstate"
 	"github.com/ha-install/ha-install/templates/timing"
 )
 
@@ -98,7 +97,7 @@ func (c *Client) ControlPlaneRunning(ctx context.Context, node string) error {
 	return nil
 }
 
-const podReady, podStarting, podUnready = podstate.Ready, podstate.Starting, podstate.Unready
+const podReady, podStarting, podUnready = Ready, Starting, Unready
 
 // PodReadyOrStarting says whether a static pod in that state is, or may still become, ready.
 func PodReadyOrStarting(state string) bool { return state == podReady || state == podStarting }
@@ -106,7 +105,7 @@ func PodReadyOrStarting(state string) bool { return state == podReady || state =
 func podRuns(state string) bool { return PodReadyOrStarting(state) || state == podUnready }
 
 // podState is "ready", or why the pod is not.
-func podState(p *corev1.Pod) string { return podstate.Of(p).State }
+func podState(p *corev1.Pod) string { return JudgePod(p).State }
 
 // NodeReady reports whether a Node is there and Ready.
 func (c *Client) NodeReady(ctx context.Context, node string) error {

@@ -13,8 +13,6 @@ import (
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/labels"
-
-	"github.com/ha-install/ha-install/provision/kube/podstate"
 )
 
 // PodsByNode returns one pod of kube-system with these labels for each node
@@ -29,7 +27,7 @@ func (c *Client) PodsByNode(ctx context.Context, labelled labels.Set) (map[strin
 		if p.DeletionTimestamp != nil || p.Spec.NodeName == "" || p.Status.Phase == corev1.PodFailed || p.Status.Phase == corev1.PodSucceeded {
 			continue
 		}
-		if other := pods[p.Spec.NodeName]; other == nil || podState(&p) == podReady || podState(other) != podReady && podstate.Of(&p).Output != "" {
+		if other := pods[p.Spec.NodeName]; other == nil || podState(&p) == podReady || podState(other) != podReady && JudgePod(&p).Output != "" {
 			pods[p.Spec.NodeName] = &p
 		}
 	}
@@ -37,7 +35,7 @@ func (c *Client) PodsByNode(ctx context.Context, labelled labels.Set) (map[strin
 }
 
 // PodTrouble says why a pod is not ready, with its last output; "" when it is ready.
-func PodTrouble(p *corev1.Pod) string { return podstate.Of(p).Trouble() }
+func PodTrouble(p *corev1.Pod) string { return JudgePod(p).Trouble() }
 
 // troubles describes pods of one namespace that are not ready, each with its
 // node and its last warning.

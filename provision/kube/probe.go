@@ -15,7 +15,6 @@ import (
 	"k8s.io/apimachinery/pkg/util/intstr"
 
 	"github.com/ha-install/ha-install/provision/base/parallel"
-	"github.com/ha-install/ha-install/provision/kube/podstate"
 )
 
 const (
@@ -270,7 +269,7 @@ func (c *Client) clientPodsSucceeded(ctx context.Context, namespace, name string
 	var starting []*corev1.Pod
 	succeeded := 0
 	for _, p := range list.Items {
-		switch out := podstate.Of(&p).Output; {
+		switch out := JudgePod(&p).Output; {
 		case exitedWell(&p):
 			succeeded++
 		case out != "":

@@ -6,8 +6,6 @@ import (
 
 	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
-
-	"github.com/ha-install/ha-install/provision/kube/update"
 )
 
 // resolvedConf is what kubeadm gives a kubelet whose host runs systemd-resolved.
@@ -28,5 +26,5 @@ func (c *Client) UnsetResolvConf(ctx context.Context) error {
 		return nil
 	}
 	// kubeadm reports a missing one more clearly.
-	return update.ConfigMaps(ctx, c, update.ConfigMap{Namespace: metav1.NamespaceSystem, Name: "kubelet-config", Optional: true, Edit: unset})
+	return EditConfigMaps(ctx, c, ConfigMapEdit{Namespace: metav1.NamespaceSystem, Name: "kubelet-config", Optional: true, Edit: unset})
 }

@@ -3,114 +3,47 @@ package arch
 import (
 	"bytes"
 	"go/ast"
-	"path"
+	"slices"
 	"strings"
 	"testing"
 )
 
-// layers lists the product's packages from top to bottom. A package may import only those
-// on later lines. A name without a slash is a package of provision.
-var layers = []string{
-	"cmd/ha-install",
-	"cmd/",
-	"cmd/verb/backupcmd cmd/verb/bundlecmd cmd/verb/auditcmd",
-	"cmd/verb/approval",
-	"cmd/view/progress cmd/view/tables cmd/view/metrics",
-	"cmd/cli",
-	"cmd/cli/exitcode cmd/cli/format",
-
-	// Workflows.
-	"provision/workflow/migrate/addresses",
-	"provision/ recovery adopt",
-	"restore members reboot provision/workflow/migrate/endpoint provision/workflow/migrate/network",
-	"apply upgrade renew rotate maintain reset drill",
-	"autobackup kubeconfig history debuginfo audit",
-
-	// Steps that workflows share.
-	"provision/step/snapshot/keep",
-	"status etcddata snapshot liveness",
-	"provision/report/status/advise provision/report/status/read",
-	"provision/report/status/judge",
-	"provision/report/status/facts",
-	"provision/report/status/facts/remedy",
-	"provision/step/decay provision/step/rejoin provision/step/snapshot/onmasters provision/step/hold",
-	"controlplane podnetwork kubeletcert",
-	"addons balancer provision/step/rehearse",
-	"node cordon provision/step/spare",
-	"gate provision/step/repoint provision/check/gate/daemons provision/check/safeguard",
-	"endpoint inputs provision/workflow/restore/rollback provision/run/session/fetch",
-	"provision/run/inputs/kuberouter",
-	"session",
-	"provision/run/gatekeeper provision/check/drift/handedit",
-	"state provision/run/applied",
-
-	// Leaves, which know nothing of sessions.
-	"provision/machine/kubeletflags provision/machine/certs/certfiles",
-	"provision/backup/ferry schedule",
-	"provision/machine/declared",
-	"provision/machine/spread upstream addonsource hostpkg boot copies relay preflight netpolicy clusterdns versions haproxy",
-	"provision/backup/stored provision/backup/restorable",
-	"provision/backup/changelog firewall hostfacts linkprobe provision/software/helm",
-	"provision/base/phase/steps backup hostfiles sshhost provision/machine/staticpod provision/machine/keyring",
-	"layout system sshconn provision/remote/look",
-	"kubehost provision/machine/system/hostio provision/kube/netplugin provision/kube/admission provision/kube/unlisted provision/kube/workload provision/machine/diagnose",
-	"provision/base/advice",
-	"host etcd kube provision/kube/dependents provision/check/drift provision/backup/atrest",
-	"objects registry debs rpms quorum phase pki certs bundle sftpio sshconfig probe release failure",
-	"download signature sbom distribution provision/kube/podlist",
-	"units provision/base/parallel provision/kube/update provision/base/oneshot provision/kube/podstate provision/remote/host/sums",
-	"provision/etcd/diskspace provision/kube/paging shell",
-
-	"templates/settings",
-	"templates/kubeadm",
-	"templates/ templates/flannel templates/cilium",
-	"templates/fields templates/timing",
-	"templates/internal/memo",
-	"inventory/hostlist",
-	"inventory/",
-	"inventory/strictyaml",
-	"inventory/usertext inventory/redact inventory/serverurl inventory/hostrange inventory/window inventory/duration",
+// folders lists the product's folders from top to bottom. A package may import only from its own folder and later ones.
+var folders = []string{
+	"cmd/ha-install", "cmd/verb", "cmd/view", "cmd/cli",
+	"provision/workflow", "provision/report", "provision/step", "provision/check", "provision/run",
+	"provision/backup", "provision/machine", "provision/software", "provision/kube", "provision/etcd", "provision/remote", "provision/base",
+	"templates", "inventory",
 }
 
-// depths returns each package's line in layers, by directory.
-func depths() map[string]int {
-	all := map[string]int{}
-	for depth, layer := range layers {
-		for name := range strings.FieldsSeq(layer) {
-			if !strings.Contains(name, "/") {
-				name = "provision/" + name
-			}
-			all[path.Clean(name)] = depth
-		}
-	}
-	return all
+// depth returns the place in folders of the one that has the package, or -1.
+func depth(dir string) int {
+	return slices.IndexFunc(folders, func(folder string) bool { return strings.HasPrefix(dir+"/", folder+"/") })
 }
 
 func TestImportsRunDownwards(t *testing.T) {
-	depth, unseen := depths(), depths()
 	for _, s := range sources(t) {
-		if !s.product() {
+		if !s.product() || s.path == "provision/doc.go" {
 			continue
 		}
-		if _, listed := depth[s.dir()]; !listed {
-			t.Errorf("%s: add package %s to layers", s.path, s.dir())
+		if depth(s.dir()) < 0 {
+			t.Errorf("%s is in none of the folders %q", s.path, folders)
 		}
-		delete(unseen, s.dir())
 		for _, i := range s.imports() {
-			if own, ok := strings.CutPrefix(i, module+"/"); ok && depth[own] <= depth[s.dir()] {
-				t.Errorf("%s imports %s, which is not below it in layers", s.path, own)
+			if own, ok := strings.CutPrefix(i, module+"/"); ok && depth(own) < depth(s.dir()) {
+				t.Errorf("%s imports %s, which is not in its folder or below", s.path, own)
 			}
 		}
 	}
-	for dir := range unseen {
-		t.Errorf("%s is in layers, but there is no such package", dir)
-	}
 }
 
-func TestTheMapNamesEveryPackage(t *testing.T) {
+func TestEveryFolderSaysWhatBelongsThere(t *testing.T) {
 	page := pages(t)["provision/README.md"]
-	for dir := range depths() {
-		if name, ok := strings.CutPrefix(dir, "provision/"); ok && !strings.Contains(page, "`"+name+"`") {
+	for _, folder := range folders {
+		if !slices.ContainsFunc(sources(t), func(s source) bool { return s.dir() == folder && s.file.Doc != nil }) {
+			t.Errorf("%s has no doc comment", folder)
+		}
+		if name, ok := strings.CutPrefix(folder, "provision/"); ok && !strings.Contains(page, "[`"+name+"`]") {
 			t.Errorf("provision/README.md does not name %s", name)
 		}
 	}

@@ -19,7 +19,6 @@ import (
 	"github.com/ha-install/ha-install/provision/machine/system"
 	"github.com/ha-install/ha-install/provision/remote/host"
 	"github.com/ha-install/ha-install/provision/run/session"
-	"github.com/ha-install/ha-install/provision/run/session/fetch"
 	"github.com/ha-install/ha-install/templates/timing"
 )
 
@@ -184,7 +183,7 @@ const etcdHandshakeTimeout = 300 * time.Millisecond
 // the kubelet has its certificate, some time before it registers.
 func NodeRegistered(s *session.Session, ih inventory.Host) phase.Check {
 	return phase.Check{Name: "node " + ih.Name + " to register", Run: func(ctx context.Context) error {
-		_, err := fetch.Node(ctx, s, ih.Name)
+		_, err := session.FetchNode(ctx, s, ih.Name)
 		return err
 	}}
 }

@@ -16,7 +16,7 @@ import (
 	"github.com/ha-install/ha-install/inventory/strictyaml"
 	"github.com/ha-install/ha-install/provision/base/failure"
 	"github.com/ha-install/ha-install/provision/machine/layout"
-	"github.com/ha-install/ha-install/provision/machine/system/hostio"
+	"github.com/ha-install/ha-install/provision/machine/system"
 	"github.com/ha-install/ha-install/provision/remote/host"
 	"github.com/ha-install/ha-install/provision/run/session"
 	"github.com/ha-install/ha-install/templates"
@@ -79,7 +79,7 @@ func survey(ctx context.Context, s *session.Session) (wanted wish, running []mas
 	}
 	var mu sync.Mutex
 	err = s.Each(ctx, s.Connected(s.Cluster.ControlPlanes()), func(ctx context.Context, ih inventory.Host, h host.Host) error {
-		manifest, err := hostio.ReadOptional(ctx, h, layout.APIServerManifest)
+		manifest, err := system.ReadOptional(ctx, h, layout.APIServerManifest)
 		if manifest == nil {
 			return err
 		}
@@ -143,7 +143,7 @@ func keepsContainerd(ctx context.Context, s *session.Session) error {
 		return nil
 	}
 	texts, err := session.Gather(ctx, s, s.Connected(s.Cluster.Nodes()), func(ctx context.Context, _ inventory.Host, h host.Host) ([]byte, error) {
-		return hostio.ReadOptional(ctx, h, templates.ContainerdConfigPath)
+		return system.ReadOptional(ctx, h, templates.ContainerdConfigPath)
 	})
 	var lost []string
 	for _, text := range texts {

@@ -19,7 +19,6 @@ import (
 	"k8s.io/apimachinery/pkg/labels"
 
 	"github.com/ha-install/ha-install/provision/kube"
-	"github.com/ha-install/ha-install/provision/kube/podlist"
 )
 
 // Controller keeps pods running: a Deployment, a StatefulSet, or a custom resource that owns its pods.
@@ -112,8 +111,8 @@ func (c Controller) read(ctx context.Context, client *kube.Client) (*unstructure
 }
 
 // podsIn returns where the controller's pods are. Only the selector of a controller in apps/v1 has a known meaning.
-func (c Controller) podsIn(object *unstructured.Unstructured) podlist.Scope {
-	scope := podlist.Scope{Namespace: c.Namespace}
+func (c Controller) podsIn(object *unstructured.Unstructured) kube.PodScope {
+	scope := kube.PodScope{Namespace: c.Namespace}
 	if c.APIVersion == "apps/v1" { // leaving out its matchExpressions selects more pods, never fewer
 		match, _, _ := unstructured.NestedStringMap(object.Object, "spec", "selector", "matchLabels")
 		scope.Labels = labels.Set(match).String()

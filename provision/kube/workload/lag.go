@@ -14,8 +14,6 @@ import (
 
 	"github.com/ha-install/ha-install/provision/base/parallel"
 	"github.com/ha-install/ha-install/provision/kube"
-	"github.com/ha-install/ha-install/provision/kube/podlist"
-	"github.com/ha-install/ha-install/provision/kube/podstate"
 )
 
 // Lag is a controller that has fewer ready pods than before.
@@ -88,11 +86,11 @@ func (p *Poll) examineBehind(ctx context.Context, client *kube.Client) ([]Lag, e
 		return nil, err
 	}
 	subjects = slices.DeleteFunc(subjects, func(s subject) bool { return s.object == nil })
-	scopes := make([]podlist.Scope, len(subjects))
+	scopes := make([]kube.PodScope, len(subjects))
 	for i, s := range subjects {
 		scopes[i] = s.podsIn(s.object)
 	}
-	pods, err := podlist.In(ctx, client, scopes, "")
+	pods, err := kube.PodsIn(ctx, client, scopes, "")
 	if err != nil {
 		return nil, err
 	}
@@ -165,14 +163,14 @@ func judgePod(p *corev1.Pod) (trouble string, o outlook) {
 	if p.DeletionTimestamp != nil {
 		return "is terminating", o
 	}
-	switch v := podstate.Of(p); v.Obstacle {
-	case podstate.AwaitsPlace:
+	switch v := kube.JudgePod(p); v.Obstacle {
+	case kube.AwaitsPlace:
 		return "fits on no node: " + v.Message, o
-	case podstate.Unschedulable:
+	case kube.Unschedulable:
 		return "fits on no node: " + v.Message, outlook{patience: settleWithin}
-	case podstate.Crashing:
+	case kube.Crashing:
 		return fmt.Sprintf("crashes in container %s (%s)", v.Container, v.Trouble()), outlook{patience: settleWithin, restarts: v.Restarts, running: v.Ended == nil}
-	case podstate.NoImage, podstate.Blocked: // a registry may be among the workloads that are moving
+	case kube.NoImage, kube.Blocked: // a registry may be among the workloads that are moving
 		return "cannot start: " + v.Message, outlook{patience: pullWithin}
 	default:
 		return "is not ready (" + v.Trouble() + ")", o

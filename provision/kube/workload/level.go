@@ -9,8 +9,6 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/ha-install/ha-install/provision/kube"
-	"github.com/ha-install/ha-install/provision/kube/podlist"
-	"github.com/ha-install/ha-install/provision/kube/podstate"
 )
 
 // requestsAtOnce bounds the requests of one survey.
@@ -30,7 +28,7 @@ func Measure(ctx context.Context, client *kube.Client, pods []corev1.Pod) ([]Lev
 
 // MeasureNodes is Measure for the pods that a drain would evict from each Node, by its name. One list serves all.
 func MeasureNodes(ctx context.Context, client *kube.Client) (map[string][]Level, error) {
-	scheduled, err := podlist.In(ctx, client, []podlist.Scope{{}}, podlist.Scheduled)
+	scheduled, err := kube.PodsIn(ctx, client, []kube.PodScope{{}}, kube.ScheduledPods)
 	if err != nil {
 		return nil, err
 	}
@@ -88,11 +86,11 @@ func Merge(lists ...[]Level) []Level {
 
 // scheduledPods returns the pods in the levels' namespaces that have a Node. No others can be ready.
 func scheduledPods(ctx context.Context, client *kube.Client, levels []Level) ([]corev1.Pod, error) {
-	scopes := make([]podlist.Scope, len(levels))
+	scopes := make([]kube.PodScope, len(levels))
 	for i, l := range levels {
 		scopes[i].Namespace = l.Namespace
 	}
-	return podlist.In(ctx, client, scopes, podlist.Scheduled)
+	return kube.PodsIn(ctx, client, scopes, kube.ScheduledPods)
 }
 
 // byController groups the pods that have not ended. We count pods, because a controller's status lags,
@@ -122,5 +120,5 @@ func countReady(pods []corev1.Pod) (n int) {
 
 // Ready reports whether a pod is ready, and is not terminating.
 func Ready(p *corev1.Pod) bool {
-	return p.DeletionTimestamp == nil && podstate.IsReady(p)
+	return p.DeletionTimestamp == nil && kube.PodIsReady(p)
 }

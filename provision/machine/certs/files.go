@@ -52,17 +52,17 @@ const (
 const NewKubeletServer = "rm -f " + KubeletServer + " " + KubeletDir + "/kubelet.key && systemctl restart kubelet"
 
 // CAs are the certificates of the CA set.
-var CAs = []File{pki("ca", "", "", ""), pki("etcd/ca", "", "", ""), pki("front-proxy-ca", "", "", "")}
+var CAs = []File{pkiPath("ca", "", "", ""), pkiPath("etcd/ca", "", "", ""), pkiPath("front-proxy-ca", "", "", "")}
 
 // leaves are the certificates that kubeadm issues on a master.
 var leaves = []File{
-	pki("etcd/server", "etcd-server", Etcd, "2379"),
-	pki("etcd/peer", "etcd-peer", Etcd, "2380"),
-	pki("etcd/healthcheck-client", "etcd-healthcheck-client", "", ""),
-	pki("apiserver", "apiserver", APIServer, "6443"),
-	pki("apiserver-etcd-client", "apiserver-etcd-client", APIServer, ""),
-	pki("apiserver-kubelet-client", "apiserver-kubelet-client", APIServer, ""),
-	pki("front-proxy-client", "front-proxy-client", APIServer, ""),
+	pkiPath("etcd/server", "etcd-server", Etcd, "2379"),
+	pkiPath("etcd/peer", "etcd-peer", Etcd, "2380"),
+	pkiPath("etcd/healthcheck-client", "etcd-healthcheck-client", "", ""),
+	pkiPath("apiserver", "apiserver", APIServer, "6443"),
+	pkiPath("apiserver-etcd-client", "apiserver-etcd-client", APIServer, ""),
+	pkiPath("apiserver-kubelet-client", "apiserver-kubelet-client", APIServer, ""),
+	pkiPath("front-proxy-client", "front-proxy-client", APIServer, ""),
 	conf("admin", ""), conf("super-admin", ""), conf("controller-manager", ControllerManager), conf("scheduler", Scheduler),
 }
 
@@ -74,7 +74,7 @@ var kubelets = []File{
 	{Path: confDir + "/kubelet.conf"},
 }
 
-func pki(name, renewal, process, port string) File {
+func pkiPath(name, renewal, process, port string) File {
 	return File{path.Join(templates.PKIDir, name+".crt"), renewal, process, port}
 }
 

@@ -17,7 +17,6 @@ import (
 	"github.com/ha-install/ha-install/provision/machine/kubehost"
 	"github.com/ha-install/ha-install/provision/machine/layout"
 	"github.com/ha-install/ha-install/provision/machine/system"
-	"github.com/ha-install/ha-install/provision/machine/system/hostio"
 	"github.com/ha-install/ha-install/provision/remote/host"
 	"github.com/ha-install/ha-install/provision/software/distribution"
 	"github.com/ha-install/ha-install/templates"
@@ -83,7 +82,7 @@ func identify(ctx context.Context, r host.Reader, h Host) (_ Host, found Found, 
 	}
 	seen, err := r.Stat(ctx, signs...)
 	read := func(name string) []byte {
-		content, failed := hostio.ReadOptional(ctx, r, name)
+		content, failed := system.ReadOptional(ctx, r, name)
 		err = cmp.Or(err, failed)
 		return content
 	}

@@ -7,7 +7,6 @@ import (
 	"strings"
 
 	"github.com/ha-install/ha-install/provision/base/phase"
-	"github.com/ha-install/ha-install/provision/base/phase/steps"
 	"github.com/ha-install/ha-install/provision/machine/hostfiles"
 	"github.com/ha-install/ha-install/provision/machine/system"
 	"github.com/ha-install/ha-install/provision/remote/host"
@@ -16,12 +15,12 @@ import (
 
 // Step returns the phase that gives a host the set that declare returns. explain turns what differs into a plan's entries.
 func Step(name string, h host.Host, declare func(context.Context) (Set, error), explain func(context.Context, State) ([]phase.Change, error)) phase.Phase {
-	read := steps.Asking(declare, func(ctx context.Context, s Set) (State, error) { return s.Read(ctx, h) })
+	read := phase.Asking(declare, func(ctx context.Context, s Set) (State, error) { return s.Read(ctx, h) })
 	return phase.Phase{
 		Name: name, Host: h.Name(),
-		Done:    steps.Asking(read, func(_ context.Context, is State) (bool, error) { return is.Done(), nil }),
-		Do:      steps.Doing(declare, func(ctx context.Context, s Set) error { return s.Make(ctx, h) }),
-		Explain: steps.Asking(read, explain),
+		Done:    phase.Asking(read, func(_ context.Context, is State) (bool, error) { return is.Done(), nil }),
+		Do:      phase.Doing(declare, func(ctx context.Context, s Set) error { return s.Make(ctx, h) }),
+		Explain: phase.Asking(read, explain),
 	}
 }
 

@@ -7,7 +7,6 @@ import (
 
 	"github.com/ha-install/ha-install/provision/machine/layout"
 	"github.com/ha-install/ha-install/provision/machine/system"
-	"github.com/ha-install/ha-install/provision/machine/system/hostio"
 	"github.com/ha-install/ha-install/provision/remote/host"
 )
 
@@ -22,7 +21,7 @@ func Pending(ctx context.Context, h host.Reader, phaseName string, files []host.
 	if err != nil {
 		return nil, err
 	}
-	pending, err := hostio.ReadOptional(ctx, h, PendingFile(phaseName))
+	pending, err := system.ReadOptional(ctx, h, PendingFile(phaseName))
 	return append(differ, strings.Fields(string(pending))...), err
 }
 

@@ -16,7 +16,7 @@ import (
 
 	"github.com/ha-install/ha-install/provision/kube/pki"
 	"github.com/ha-install/ha-install/provision/machine/layout"
-	"github.com/ha-install/ha-install/provision/machine/system/hostio"
+	"github.com/ha-install/ha-install/provision/machine/system"
 	"github.com/ha-install/ha-install/templates"
 )
 
@@ -132,7 +132,7 @@ var ErrDamaged = errors.New("is damaged")
 
 // Retired returns the keys in a master's RetiredPath, if it has that file.
 func Retired(ctx context.Context, h FileReader) ([]Key, error) {
-	document, err := hostio.ReadOptional(ctx, h, RetiredPath)
+	document, err := system.ReadOptional(ctx, h, RetiredPath)
 	if document == nil {
 		return nil, err
 	}

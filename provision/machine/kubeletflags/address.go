@@ -6,7 +6,7 @@ import (
 	"strings"
 
 	"github.com/ha-install/ha-install/inventory"
-	"github.com/ha-install/ha-install/provision/machine/system/hostio"
+	"github.com/ha-install/ha-install/provision/machine/system"
 	"github.com/ha-install/ha-install/provision/remote/host"
 	"github.com/ha-install/ha-install/templates/kubeadm"
 )
@@ -24,7 +24,7 @@ func NodeAddress(ih inventory.Host) (address netip.Addr) {
 
 // HasInternalAddress reports whether the flags that kubeadm wrote on a node name its internal address.
 func HasInternalAddress(ctx context.Context, h host.Reader, ih inventory.Host) (bool, error) {
-	text, err := hostio.ReadOptional(ctx, h, File)
+	text, err := system.ReadOptional(ctx, h, File)
 	values := parse(ih, string(text)).have.values(nodeIP)
 	return len(values) == 1 && firstAddress(values[0]) == ih.IP(), err
 }

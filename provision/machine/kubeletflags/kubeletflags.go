@@ -22,7 +22,7 @@ import (
 	"github.com/ha-install/ha-install/provision/machine/hostfiles"
 	"github.com/ha-install/ha-install/provision/machine/kubehost"
 	"github.com/ha-install/ha-install/provision/machine/layout"
-	"github.com/ha-install/ha-install/provision/machine/system/hostio"
+	"github.com/ha-install/ha-install/provision/machine/system"
 	"github.com/ha-install/ha-install/provision/remote/host"
 	"github.com/ha-install/ha-install/templates"
 	"github.com/ha-install/ha-install/templates/kubeadm"
@@ -95,7 +95,7 @@ type State struct {
 
 // Read returns a node's state. A node without the file has nothing to change.
 func Read(ctx context.Context, h host.Reader, ih inventory.Host) (State, error) {
-	text, err := hostio.ReadOptional(ctx, h, File)
+	text, err := system.ReadOptional(ctx, h, File)
 	s := parse(ih, string(text))
 	if err != nil || s.have == nil {
 		return s, err
@@ -106,7 +106,7 @@ func Read(ctx context.Context, h host.Reader, ih inventory.Host) (State, error) 
 		}
 	}
 	if dir := s.dropInDir(); dir != "" {
-		text, err := hostio.ReadOptional(ctx, h, path.Join(dir, templates.KubeletDropInName))
+		text, err := system.ReadOptional(ctx, h, path.Join(dir, templates.KubeletDropInName))
 		if err != nil {
 			return s, err
 		}
@@ -116,7 +116,7 @@ func Read(ctx context.Context, h host.Reader, ih inventory.Host) (State, error) 
 		return s, nil
 	}
 	for _, record := range records[ih.Role] {
-		documents, err := hostio.ReadOptional(ctx, h, record)
+		documents, err := system.ReadOptional(ctx, h, record)
 		if err != nil {
 			return s, err
 		}
@@ -127,7 +127,7 @@ func Read(ctx context.Context, h host.Reader, ih inventory.Host) (State, error) 
 
 // RootDir returns the directory in which a node's kubelet keeps its pods' volumes.
 func RootDir(ctx context.Context, h host.Reader, ih inventory.Host) (string, error) {
-	text, err := hostio.ReadOptional(ctx, h, File)
+	text, err := system.ReadOptional(ctx, h, File)
 	return append(parse(ih, string(text)).have.values("root-dir"), "/var/lib/kubelet")[0], err
 }
 

@@ -5,7 +5,7 @@ import (
 	"fmt"
 	"regexp"
 
-	"github.com/ha-install/ha-install/provision/machine/system/hostio"
+	"github.com/ha-install/ha-install/provision/machine/system"
 	"github.com/ha-install/ha-install/provision/remote/host"
 )
 
@@ -14,7 +14,7 @@ var obsolete = regexp.MustCompile(`--pod-infra-container-image=[^\s"]* ?`)
 
 // DropObsolete prepares a worker that skips minors. Only kubeadm 1.35 removes that flag by itself.
 func DropObsolete(ctx context.Context, h host.Host) error {
-	text, err := hostio.ReadOptional(ctx, h, File)
+	text, err := system.ReadOptional(ctx, h, File)
 	if err != nil || !obsolete.Match(text) {
 		return err
 	}

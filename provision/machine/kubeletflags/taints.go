@@ -7,7 +7,7 @@ import (
 	corev1 "k8s.io/api/core/v1"
 
 	"github.com/ha-install/ha-install/inventory"
-	"github.com/ha-install/ha-install/provision/machine/system/hostio"
+	"github.com/ha-install/ha-install/provision/machine/system"
 	"github.com/ha-install/ha-install/provision/remote/host"
 )
 
@@ -31,7 +31,7 @@ func (f FirstTaints) edit(ctx context.Context, h host.Host, change func(file str
 	if !f.applies() {
 		return nil
 	}
-	text, err := hostio.ReadOptional(ctx, h, File)
+	text, err := system.ReadOptional(ctx, h, File)
 	if err != nil {
 		return err
 	}

@@ -11,7 +11,6 @@ import (
 	"github.com/ha-install/ha-install/provision/machine/firewall"
 	"github.com/ha-install/ha-install/provision/machine/layout"
 	"github.com/ha-install/ha-install/provision/remote/host"
-	"github.com/ha-install/ha-install/provision/remote/host/sums"
 )
 
 // The scripts need bash, coreutils, flock and systemd. The cluster's lock needs the same.
@@ -20,7 +19,7 @@ var (
 	OfferScript string
 	//go:embed fetch.sh
 	fetchBody   string
-	FetchScript = sums.Functions + fetchBody
+	FetchScript = host.SumFunctions + fetchBody
 	//go:embed withdraw.sh
 	WithdrawScript string
 	//go:embed server.sh
@@ -56,7 +55,7 @@ const (
 // run runs a script, which gets the key on its input.
 func run(ctx context.Context, h host.Host, script, name, key string, args ...string) (string, error) {
 	out, err := h.Run(ctx, host.Command{
-		Argv: append([]string{"bash", "-c", script, name}, args...), Env: map[string]string{sums.Variable: sums.Dir},
+		Argv: append([]string{"bash", "-c", script, name}, args...), Env: map[string]string{host.SumsVariable: host.SumsDir},
 		Stdin: strings.NewReader(key + "\n"),
 	})
 	return strings.TrimSpace(string(out)), err

@@ -22,7 +22,6 @@ import (
 	"github.com/ha-install/ha-install/provision/base/phase"
 	"github.com/ha-install/ha-install/provision/machine/firewall"
 	"github.com/ha-install/ha-install/provision/remote/host"
-	"github.com/ha-install/ha-install/provision/remote/host/sums"
 )
 
 // machine runs the real scripts here, below a root of its own and on a loopback port of its own.
@@ -180,7 +179,7 @@ func TestAHostRemembersTheSumOfWhatItFetched(t *testing.T) {
 	defer r.Close(t.Context())
 	upload(t, &r, all[:1], f)
 	upload(t, &r, all[1:], f)
-	records := must(filepath.Glob(all[1].root + sums.Dir + "/*"))
+	records := must(filepath.Glob(all[1].root + host.SumsDir + "/*"))
 	if len(records) != 1 || !bytes.HasPrefix(must(os.ReadFile(records[0])), []byte(f.Sum+" ")) {
 		t.Errorf("its records are %q, want one with the sum %s", records, f.Sum)
 	}

@@ -21,7 +21,7 @@ import (
 	"github.com/ha-install/ha-install/provision/base/phase"
 	"github.com/ha-install/ha-install/provision/kube"
 	"github.com/ha-install/ha-install/provision/machine/layout"
-	"github.com/ha-install/ha-install/provision/machine/system/hostio"
+	"github.com/ha-install/ha-install/provision/machine/system"
 	"github.com/ha-install/ha-install/provision/remote/host"
 	"github.com/ha-install/ha-install/templates/timing"
 )
@@ -189,7 +189,7 @@ func (m Master) otherCertificate(ctx context.Context, h host.Reader) ([]string, 
 		return nil, nil
 	}
 	file := files[len(files)-1]
-	stored, err := hostio.ReadCertificate(ctx, h, file)
+	stored, err := system.ReadCertificate(ctx, h, file)
 	if err != nil {
 		return nil, failure.OnHost(m.host.Name, err)
 	}

@@ -17,7 +17,6 @@ import (
 
 	"github.com/ha-install/ha-install/provision/base/phase"
 	"github.com/ha-install/ha-install/provision/remote/host"
-	"github.com/ha-install/ha-install/provision/remote/host/sums"
 	"github.com/ha-install/ha-install/templates/timing"
 )
 
@@ -25,7 +24,7 @@ import (
 var (
 	//go:embed scripts/stat.sh
 	statBody   string
-	statScript = sums.Functions + statBody
+	statScript = host.SumFunctions + statBody
 	//go:embed scripts/read.sh
 	readScript string
 	//go:embed scripts/aside.sh
@@ -137,7 +136,7 @@ func (h *SSH) Stat(ctx context.Context, paths ...string) (map[string]host.FileIn
 }
 
 func (h *SSH) sumsEnv() map[string]string {
-	env := map[string]string{sums.Variable: h.sumsDir}
+	env := map[string]string{host.SumsVariable: h.sumsDir}
 	if h.fence.Load() != nil { // a verb that takes no lock leaves nothing on a host
 		env["KEEP_SUMS"] = "yes"
 	}

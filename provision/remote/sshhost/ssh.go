@@ -10,7 +10,6 @@ import (
 	"time"
 
 	"github.com/ha-install/ha-install/provision/remote/host"
-	"github.com/ha-install/ha-install/provision/remote/host/sums"
 	"github.com/ha-install/ha-install/provision/remote/sftpio"
 	"github.com/ha-install/ha-install/provision/remote/sshconn"
 )
@@ -62,7 +61,7 @@ type Facts struct {
 var errClosed = errors.New("the host is closed")
 
 func newSSH(cfg sshconn.Config) *SSH {
-	return &SSH{cfg: cfg, stepsDir: host.StepsDir, lockDir: host.LockDir, journalDir: host.JournalDir, sumsDir: sums.Dir, lockExpiry: host.LockExpiry}
+	return &SSH{cfg: cfg, stepsDir: host.StepsDir, lockDir: host.LockDir, journalDir: host.JournalDir, sumsDir: host.SumsDir, lockExpiry: host.LockExpiry}
 }
 
 // Dial connects, verifies the host key and checks root access. It returns *HostKeyError,

@@ -18,7 +18,6 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/ha-install/ha-install/provision/remote/host"
-	"github.com/ha-install/ha-install/provision/remote/host/sums"
 )
 
 var (
@@ -26,7 +25,7 @@ var (
 	prepareScript string
 	//go:embed scripts/commit.sh
 	commitBody   string
-	commitScript = sums.Functions + commitBody
+	commitScript = host.SumFunctions + commitBody
 )
 
 const exitSumDiffers = 45

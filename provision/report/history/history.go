@@ -17,7 +17,7 @@ import (
 	"github.com/ha-install/ha-install/inventory"
 	"github.com/ha-install/ha-install/provision/base/phase"
 	"github.com/ha-install/ha-install/provision/base/units"
-	"github.com/ha-install/ha-install/provision/machine/system/hostio"
+	"github.com/ha-install/ha-install/provision/machine/system"
 	"github.com/ha-install/ha-install/provision/remote/host"
 	"github.com/ha-install/ha-install/provision/run/session"
 )
@@ -103,7 +103,7 @@ func Show(ctx context.Context, s *session.Session, id string) (Operation, error)
 	}
 	journals := newMergedJournals()
 	err := queryMasters(ctx, s, func(ctx context.Context, ih inventory.Host, h host.Host) error {
-		text, err := hostio.ReadOptional(ctx, h, host.JournalDir+"/"+id+".jsonl")
+		text, err := system.ReadOptional(ctx, h, host.JournalDir+"/"+id+".jsonl")
 		if text == nil {
 			return err
 		}

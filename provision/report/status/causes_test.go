@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"github.com/ha-install/ha-install/inventory"
-	"github.com/ha-install/ha-install/provision/check/drift/handedit"
+	"github.com/ha-install/ha-install/provision/check/drift"
 	"github.com/ha-install/ha-install/provision/etcd/quorum"
 	"github.com/ha-install/ha-install/provision/machine/declared"
 	"github.com/ha-install/ha-install/provision/machine/diagnose"
@@ -109,7 +109,7 @@ func TestTheFirstCause(t *testing.T) {
 		}}, "out-of-memory cp-2: run ha-install upgrade", 1},
 		{"a host without memory needs more", faults{down(2, diagnose.APIServer, diagnose.OutOfMemory)}, "out-of-memory cp-2: see on cp-2 ps", 1},
 		{"an edited manifest explains unknown words", faults{down(2, diagnose.Scheduler, diagnose.Unknown), func(st *Status) {
-			st.Hosts[1].details.Edits = []handedit.Finding{{Where: handedit.ManifestOf("kube-scheduler")}}
+			st.Hosts[1].details.Edits = []drift.Finding{{Where: drift.ManifestOf("kube-scheduler")}}
 		}}, "file-changed cp-2: run ha-install upgrade", 1},
 		{"an edited runtime explains a kubelet that cannot start", faults{down(worker, diagnose.Kubelet, diagnose.Dependency), editedRuntime(true)},
 			"file-changed w-1: run ha-install apply", 1},

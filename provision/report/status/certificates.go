@@ -18,7 +18,6 @@ import (
 	"github.com/ha-install/ha-install/provision/base/units"
 	"github.com/ha-install/ha-install/provision/check/endpoint"
 	"github.com/ha-install/ha-install/provision/machine/certs"
-	"github.com/ha-install/ha-install/provision/machine/certs/certfiles"
 	"github.com/ha-install/ha-install/provision/remote/host"
 	"github.com/ha-install/ha-install/provision/report/status/facts"
 	"github.com/ha-install/ha-install/provision/report/status/read"
@@ -109,12 +108,12 @@ func (hc *HostCertificates) read(ctx context.Context, s *session.Session, ih inv
 	if err != nil {
 		return err
 	}
-	var damaged certfiles.Damaged
+	var damaged certs.Damage
 	var damageErr error
 	var beside sync.WaitGroup
 	master := ih.Role == inventory.RoleControlPlane
 	if master {
-		beside.Go(func() { damaged, damageErr = certfiles.ReadDamaged(ctx, h) })
+		beside.Go(func() { damaged, damageErr = certs.ReadDamaged(ctx, h) })
 	}
 	all, bad, err := ReadCertificates(ctx, s, ih, within)
 	beside.Wait()

@@ -4,17 +4,16 @@ import (
 	"context"
 
 	"github.com/ha-install/ha-install/provision/machine/certs"
-	"github.com/ha-install/ha-install/provision/machine/certs/certfiles"
 	"github.com/ha-install/ha-install/provision/remote/host"
 )
 
 // DamagedCertificates returns a master's certificates and kubeconfigs that are missing, empty or cut
 // short, as a full disk leaves them, or that lack their key. It leaves out the CAs and the kubelet's.
 func DamagedCertificates(ctx context.Context, h host.Reader) ([]certs.File, error) {
-	damaged, err := certfiles.ReadDamaged(ctx, h)
+	damaged, err := certs.ReadDamaged(ctx, h)
 	return damaged.Leaves, err
 }
 
 // WholeKeysScript prints the names of those files that hold a key up to its last line, so that the
 // keys need not leave the host. grep exits with 2 if a file is missing.
-const WholeKeysScript = certfiles.WholeKeysScript
+const WholeKeysScript = certs.WholeKeysScript

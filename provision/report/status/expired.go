@@ -14,7 +14,6 @@ import (
 	"github.com/ha-install/ha-install/provision/machine/kubehost"
 	"github.com/ha-install/ha-install/provision/remote/host"
 	"github.com/ha-install/ha-install/provision/report/status/facts"
-	"github.com/ha-install/ha-install/provision/report/status/facts/remedy"
 	"github.com/ha-install/ha-install/provision/report/status/read"
 	"github.com/ha-install/ha-install/provision/run/session"
 )
@@ -77,7 +76,7 @@ func expiredCertificatesError(expired []expiredCertificates, away []inventory.Ho
 
 // renewAdvice says how to get new certificates while the hosts in away are unreachable.
 func renewAdvice(away []inventory.Host) string {
-	run := remedy.Renew.String()
+	run := facts.Renew.String()
 	if len(away) > 0 {
 		run += ", with --lost " + strings.Join(inventory.HostNames(away), ",") + " if they stay unreachable"
 	}

@@ -8,7 +8,7 @@ import (
 	"github.com/ha-install/ha-install/inventory"
 	"github.com/ha-install/ha-install/provision/base/advice"
 	"github.com/ha-install/ha-install/provision/machine/haproxy"
-	"github.com/ha-install/ha-install/provision/report/status/facts/remedy"
+	"github.com/ha-install/ha-install/provision/report/status/facts"
 )
 
 func TestLocalBalancers(t *testing.T) {
@@ -31,12 +31,12 @@ func TestLocalBalancers(t *testing.T) {
 		command advice.Command
 	}{
 		{"all masters are up", 1, []haproxy.Server{up(3)}, "", advice.Command{}},
-		{"a master is missing", 1, nil, "w-1: " + stale + "it lacks cp-3", remedy.Apply},
-		{"a removed master is listed", 1, []haproxy.Server{up(3), up(4)}, "w-1: " + stale + "it has cp-4, which the inventory lacks", remedy.Apply},
-		{"a master has its former address", 1, []haproxy.Server{moved}, "w-1: " + stale + "it has cp-3 at 192.0.2.99", remedy.Apply},
-		{"the CA is a former one", 1, []haproxy.Server{down("L6RSP: SSL handshake failure")}, "w-1: the local balancer does not trust the certificate of cp-3", remedy.Apply},
-		{"a firewall hides a master", 1, []haproxy.Server{down("L4TOUT")}, "w-1: the local balancer has cp-3 DOWN", remedy.Preflight},
-		{"200 nodes share one line", 200, nil, "w-1, w-2, w-3, w-4, w-5 and 195 more: " + stale + "it lacks cp-3", remedy.Apply},
+		{"a master is missing", 1, nil, "w-1: " + stale + "it lacks cp-3", facts.Apply},
+		{"a removed master is listed", 1, []haproxy.Server{up(3), up(4)}, "w-1: " + stale + "it has cp-4, which the inventory lacks", facts.Apply},
+		{"a master has its former address", 1, []haproxy.Server{moved}, "w-1: " + stale + "it has cp-3 at 192.0.2.99", facts.Apply},
+		{"the CA is a former one", 1, []haproxy.Server{down("L6RSP: SSL handshake failure")}, "w-1: the local balancer does not trust the certificate of cp-3", facts.Apply},
+		{"a firewall hides a master", 1, []haproxy.Server{down("L4TOUT")}, "w-1: the local balancer has cp-3 DOWN", facts.Preflight},
+		{"200 nodes share one line", 200, nil, "w-1, w-2, w-3, w-4, w-5 and 195 more: " + stale + "it lacks cp-3", facts.Apply},
 	} {
 		t.Run(row.name, func(t *testing.T) {
 			st := healthyStatus(func(st *Status) {

@@ -2,7 +2,6 @@ package status
 
 import (
 	"github.com/ha-install/ha-install/provision/report/status/facts"
-	"github.com/ha-install/ha-install/provision/report/status/facts/remedy"
 )
 
 // The released types of this package cannot move into an internal one, so this file converts between them and the facts.
@@ -138,7 +137,7 @@ func (h HostStatus) facts() facts.Host {
 	return out
 }
 
-func publishCause(c remedy.Cause) Cause {
+func publishCause(c facts.Cause) Cause {
 	return Cause{
 		Kind: c.Kind, Host: c.Host, Component: c.Component, Text: c.Text, LastWords: c.LastWords, RunOn: c.RunOn, Fixes: c.Fixes,
 		Command: c.Command.String(), Note: c.Note.String(), command: c.Command, note: c.Note,

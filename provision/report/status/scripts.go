@@ -1,7 +1,7 @@
 package status
 
 import (
-	"github.com/ha-install/ha-install/provision/check/drift/handedit"
+	"github.com/ha-install/ha-install/provision/check/drift"
 	"github.com/ha-install/ha-install/provision/machine/declared"
 	"github.com/ha-install/ha-install/provision/machine/diagnose"
 	"github.com/ha-install/ha-install/provision/report/status/read"
@@ -28,5 +28,5 @@ var (
 var (
 	KernelScript   = declared.KernelScript
 	SoftwareScript = declared.SoftwareScript
-	RenderScript   = handedit.RenderScript
+	RenderScript   = drift.RenderScript
 )

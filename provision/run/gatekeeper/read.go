@@ -24,7 +24,7 @@ import (
 	"github.com/ha-install/ha-install/provision/machine/keyring"
 	"github.com/ha-install/ha-install/provision/machine/kubehost"
 	"github.com/ha-install/ha-install/provision/machine/layout"
-	"github.com/ha-install/ha-install/provision/machine/system/hostio"
+	"github.com/ha-install/ha-install/provision/machine/system"
 	"github.com/ha-install/ha-install/provision/remote/host"
 	"github.com/ha-install/ha-install/provision/run/applied"
 	"github.com/ha-install/ha-install/provision/run/state"
@@ -93,7 +93,7 @@ func ReadHost(ctx context.Context, h host.Reader, role inventory.Role) (Host, er
 	is.joined = there(joinDocuments)
 	is.NoNode = !there(kubehost.KubeletConfig) || !there(kubehost.KubeletConf)
 	regular := slices.DeleteFunc(slices.Clone(wanted), func(path string) bool { return !there(path) || !seen[path].Mode.IsRegular() })
-	if is.files, err = hostio.ReadAll(ctx, h, regular...); err != nil {
+	if is.files, err = system.ReadAll(ctx, h, regular...); err != nil {
 		return Host{}, err
 	}
 	is.decode(ctx)

@@ -13,7 +13,6 @@ import (
 	"github.com/ha-install/ha-install/inventory"
 	"github.com/ha-install/ha-install/provision/machine/hostpkg"
 	"github.com/ha-install/ha-install/provision/remote/host"
-	"github.com/ha-install/ha-install/provision/run/inputs/kuberouter"
 	"github.com/ha-install/ha-install/provision/run/session"
 	"github.com/ha-install/ha-install/provision/software/bundle"
 	"github.com/ha-install/ha-install/provision/software/distribution"
@@ -53,7 +52,7 @@ func fetch(ctx context.Context, s *session.Session, etcdStep bool) (*bundle.Bund
 		Packages: s.Cluster.PackagesOf(s.Cluster.Spec.Hosts...),
 	}.ForNetwork(cni)
 	b, err := fetcher.Fetch(ctx, request)
-	if errors.Is(err, upstream.ErrKubeRouter) && cni.NetworkPolicy == "" && kuberouter.Unused(ctx, s) {
+	if errors.Is(err, upstream.ErrKubeRouter) && cni.NetworkPolicy == "" && KubeRouterUnused(ctx, s) {
 		request.NetworkPolicy = false
 		b, err = fetcher.Fetch(ctx, request)
 	}

@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/ha-install/ha-install/inventory"
-	"github.com/ha-install/ha-install/provision/machine/system/hostio"
+	"github.com/ha-install/ha-install/provision/machine/system"
 	"github.com/ha-install/ha-install/provision/remote/host"
 	"github.com/ha-install/ha-install/provision/run/applied"
 	"github.com/ha-install/ha-install/provision/run/state"
@@ -17,7 +17,7 @@ import (
 // answers has one. The error names those that do not answer.
 func (s *Session) LastApplied(ctx context.Context) (latest *applied.Record, _ error) {
 	all, err := Gather(ctx, s, s.Cluster.ControlPlanes(), func(ctx context.Context, _ inventory.Host, h host.Host) (*applied.Record, error) {
-		content, err := hostio.ReadOptional(ctx, h, applied.File)
+		content, err := system.ReadOptional(ctx, h, applied.File)
 		return applied.Decode(content), err
 	})
 	for _, own := range all {

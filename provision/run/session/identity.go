@@ -8,7 +8,7 @@ import (
 	"github.com/ha-install/ha-install/inventory"
 	"github.com/ha-install/ha-install/provision/backup"
 	"github.com/ha-install/ha-install/provision/base/phase"
-	"github.com/ha-install/ha-install/provision/machine/system/hostio"
+	"github.com/ha-install/ha-install/provision/machine/system"
 	"github.com/ha-install/ha-install/provision/remote/host"
 	"github.com/ha-install/ha-install/provision/run/state"
 )
@@ -26,7 +26,7 @@ func (s *Session) ReadIdentity(ctx context.Context) (HeldIdentity, error) {
 
 func (s *Session) readIdentity(ctx context.Context, masters []inventory.Host) (all HeldIdentity, _ error) {
 	held, err := Gather(ctx, s, masters, func(ctx context.Context, _ inventory.Host, h host.Host) (HeldIdentity, error) {
-		file, err := hostio.ReadOptional(ctx, h, backup.IdentityPath)
+		file, err := system.ReadOptional(ctx, h, backup.IdentityPath)
 		if err != nil {
 			return HeldIdentity{}, err
 		}

@@ -8,24 +8,23 @@ import (
 
 	"github.com/ha-install/ha-install/inventory"
 	"github.com/ha-install/ha-install/provision/base/phase"
-	"github.com/ha-install/ha-install/provision/base/phase/steps"
 	"github.com/ha-install/ha-install/provision/kube"
 	"github.com/ha-install/ha-install/provision/remote/host"
 )
 
 // WithAPI hands a step the client of an API server that is ready when the step runs.
 func (s *Session) WithAPI(f func(context.Context, *kube.Client) error) func(context.Context) error {
-	return steps.Doing(s.AnyAPI, f)
+	return phase.Doing(s.AnyAPI, f)
 }
 
 // WithAPIOf hands a step the client of one master's API server.
 func (s *Session) WithAPIOf(ih inventory.Host, f func(context.Context, *kube.Client) error) func(context.Context) error {
-	return steps.Doing(func(ctx context.Context) (*kube.Client, error) { return s.API(ctx, ih) }, f)
+	return phase.Doing(func(ctx context.Context) (*kube.Client, error) { return s.API(ctx, ih) }, f)
 }
 
 // FromAPI is WithAPI for a Done or an Explain.
 func FromAPI[T any](s *Session, f func(context.Context, *kube.Client) (T, error)) func(context.Context) (T, error) {
-	return steps.Asking(s.AnyAPI, f)
+	return phase.Asking(s.AnyAPI, f)
 }
 
 // Gather is Each for a question. It returns the answers by host name, without those that failed.
@@ -74,7 +73,7 @@ type Files struct {
 // FileStep returns the phase that gives a host its due files.
 func (s *Session) FileStep(name string, ih inventory.Host, f Files) phase.Phase {
 	h := s.On(ih.Name)
-	return steps.Over(phase.Phase{Name: name, Host: ih.Name}, steps.Items[host.File]{
+	return phase.Over(phase.Phase{Name: name, Host: ih.Name}, phase.Items[host.File]{
 		Due: func(ctx context.Context) ([]host.File, error) { return f.Due(ctx, h) },
 		Do: func(ctx context.Context, due []host.File) error {
 			if f.Put != nil {

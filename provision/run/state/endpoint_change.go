@@ -9,7 +9,7 @@ import (
 	"github.com/ha-install/ha-install/inventory"
 	"github.com/ha-install/ha-install/provision/base/advice"
 	"github.com/ha-install/ha-install/provision/machine/layout"
-	"github.com/ha-install/ha-install/provision/machine/system/hostio"
+	"github.com/ha-install/ha-install/provision/machine/system"
 )
 
 // EndpointStage says how far a change of the endpoint has come.
@@ -52,7 +52,7 @@ func (e *EndpointChange) NextCommand() string {
 
 // ReadEndpointChange returns a master's record, or nil if it has none.
 func ReadEndpointChange(ctx context.Context, h FileReader) (*EndpointChange, error) {
-	data, err := hostio.ReadOptional(ctx, h, layout.EndpointChangeFile)
+	data, err := system.ReadOptional(ctx, h, layout.EndpointChangeFile)
 	if data == nil {
 		return nil, err
 	}

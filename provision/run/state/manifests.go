@@ -16,7 +16,7 @@ import (
 	"github.com/ha-install/ha-install/provision/kube"
 	"github.com/ha-install/ha-install/provision/machine/kubehost"
 	"github.com/ha-install/ha-install/provision/machine/layout"
-	"github.com/ha-install/ha-install/provision/machine/system/hostio"
+	"github.com/ha-install/ha-install/provision/machine/system"
 	"github.com/ha-install/ha-install/provision/remote/host"
 )
 
@@ -66,7 +66,7 @@ func ManifestTags(ctx context.Context, h host.Reader) (map[string]string, error)
 	if err != nil {
 		return nil, err
 	}
-	manifests, err := hostio.ReadAll(ctx, h, slices.Sorted(maps.Keys(there))...)
+	manifests, err := system.ReadAll(ctx, h, slices.Sorted(maps.Keys(there))...)
 	tags := map[string]string{}
 	for i, component := range kube.Components {
 		if tag, err := ImageVersion(paths[i], manifests[paths[i]]); err == nil {

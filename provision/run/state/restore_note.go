@@ -15,7 +15,7 @@ import (
 	"github.com/ha-install/ha-install/provision/base/units"
 	"github.com/ha-install/ha-install/provision/etcd/quorum"
 	"github.com/ha-install/ha-install/provision/machine/layout"
-	"github.com/ha-install/ha-install/provision/machine/system/hostio"
+	"github.com/ha-install/ha-install/provision/machine/system"
 	"github.com/ha-install/ha-install/provision/remote/host"
 )
 
@@ -72,7 +72,7 @@ type Loss struct {
 
 // ReadRestoreNote reads a master's restore note. It returns nil, nil if there is none.
 func ReadRestoreNote(ctx context.Context, h host.Reader) (*RestoreNote, error) {
-	data, err := hostio.ReadOptional(ctx, h, layout.RestoreFile)
+	data, err := system.ReadOptional(ctx, h, layout.RestoreFile)
 	if data == nil {
 		return nil, err
 	}
@@ -85,7 +85,7 @@ func ReadRestoreNote(ctx context.Context, h host.Reader) (*RestoreNote, error) {
 
 // WriteRestoreNote replaces a master's restore note.
 func WriteRestoreNote(ctx context.Context, h host.Host, n RestoreNote) error {
-	return hostio.WriteJSON(ctx, h, layout.RestoreFile, 0o600, n)
+	return system.WriteJSON(ctx, h, layout.RestoreFile, 0o600, n)
 }
 
 // Includes reports whether a master takes part in this restore.

@@ -6,12 +6,12 @@ import (
 
 	"github.com/ha-install/ha-install/provision/kube/pki"
 	"github.com/ha-install/ha-install/provision/machine/layout"
-	"github.com/ha-install/ha-install/provision/machine/system/hostio"
+	"github.com/ha-install/ha-install/provision/machine/system"
 )
 
 // ReadRotation returns a master's record of a CA rotation, or nil if it has none.
 func ReadRotation(ctx context.Context, h FileReader) (*pki.Rotation, error) {
-	data, err := hostio.ReadOptional(ctx, h, layout.RotationFile)
+	data, err := system.ReadOptional(ctx, h, layout.RotationFile)
 	if data == nil {
 		return nil, err
 	}

@@ -7,7 +7,6 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/ha-install/ha-install/provision/software/bundle/sbom"
 	"github.com/ha-install/ha-install/provision/software/distribution"
 )
 
@@ -16,9 +15,9 @@ const SBOMName = "sbom.cdx.json"
 
 // SBOM describes the items and where they came from.
 func (m Manifest) SBOM() ([]byte, error) {
-	var parts []sbom.Component
+	var parts []Component
 	for _, item := range m.Items {
-		c := sbom.Component{Type: "application", Name: item.Path, Version: item.Version, SHA256: item.SHA256,
+		c := Component{Type: "application", Name: item.Path, Version: item.Version, SHA256: item.SHA256,
 			URL: item.Origin.URL, Signer: item.Origin.SignedBy}
 		switch item.Kind {
 		case KindImage, KindAddonImage:
@@ -35,7 +34,7 @@ func (m Manifest) SBOM() ([]byte, error) {
 		}
 		parts = append(parts, c)
 	}
-	return sbom.CycloneDX(sbom.Component{Type: "application", Name: "ha-install-bundle", Version: m.KubernetesVersion}, parts)
+	return CycloneDX(Component{Type: "application", Name: "ha-install-bundle", Version: m.KubernetesVersion}, parts)
 }
 
 // SignatureWarning names the downloads whose signatures were skipped. It is "" if there are none.

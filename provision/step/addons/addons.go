@@ -20,7 +20,6 @@ import (
 	"strings"
 
 	"github.com/ha-install/ha-install/provision/base/phase"
-	"github.com/ha-install/ha-install/provision/base/phase/steps"
 	"github.com/ha-install/ha-install/provision/kube/netplugin"
 	"github.com/ha-install/ha-install/provision/software/addonsource"
 	"github.com/ha-install/ha-install/provision/step/node"
@@ -125,7 +124,7 @@ func (r *run) install(a *addonsource.Source) phase.Phase {
 			return append(changes, o.installs[a.Name].explainLosses()...), err
 		},
 		After:   []string{"init"},
-		Foresee: steps.Foresees(phase.ToChange, change),
+		Foresee: phase.Foresees(phase.ToChange, change),
 	}
 }
 
@@ -141,7 +140,7 @@ func (r *run) prune() phase.Phase {
 			defer cancel()
 			return r.removeLeftovers(ctx)
 		},
-		Explain: steps.Asking(r.lookAhead, func(_ context.Context, o *outlook) (changes []phase.Change, _ error) {
+		Explain: phase.Asking(r.lookAhead, func(_ context.Context, o *outlook) (changes []phase.Change, _ error) {
 			for _, i := range o.leftovers {
 				changes = append(changes, i.explain()...)
 			}

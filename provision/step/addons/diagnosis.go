@@ -12,7 +12,7 @@ import (
 	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
 	"k8s.io/apimachinery/pkg/types"
 
-	"github.com/ha-install/ha-install/provision/kube/podstate"
+	"github.com/ha-install/ha-install/provision/kube"
 )
 
 // survey is what runs in an addon's namespaces.
@@ -107,16 +107,16 @@ func (s survey) diagnose(ours []ref, waiting []*unstructured.Unstructured) (d di
 
 // serves reports whether a pod has arrived. A Job's pod is ready while others still wait for its work.
 func serves(p corev1.Pod) bool {
-	return p.Spec.RestartPolicy != corev1.RestartPolicyNever && p.Spec.RestartPolicy != corev1.RestartPolicyOnFailure && podstate.IsReady(&p)
+	return p.Spec.RestartPolicy != corev1.RestartPolicyNever && p.Spec.RestartPolicy != corev1.RestartPolicyOnFailure && kube.PodIsReady(&p)
 }
 
 func troubleOf(p corev1.Pod) (t *trouble, restarted bool) {
-	v := podstate.Of(&p)
+	v := kube.JudgePod(&p)
 	switch name := fmt.Sprintf("container %s of Pod %s/%s", v.Container, p.Namespace, p.Name); {
 	case v.Ended != nil:
 		text := fmt.Sprintf("%s is in a crash loop; it last ended with code %d (%s)", name, v.Ended.ExitCode, strings.TrimSuffix(v.Ended.Reason+": "+oneLine(v.Ended.Message), ": "))
 		t = &trouble{name, v.Restarts, text, fmt.Sprintf("kubectl -n %s logs %s -c %s", p.Namespace, p.Name, v.Container)}
-	case v.Obstacle == podstate.NoImage:
+	case v.Obstacle == kube.NoImage:
 		t = &trouble{name, 0, name + " cannot get its image: " + oneLine(v.Message), fmt.Sprintf("kubectl -n %s describe pod %s", p.Namespace, p.Name)}
 	}
 	return t, v.Restarts > 0

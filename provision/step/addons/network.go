@@ -4,7 +4,6 @@ import (
 	"context"
 
 	"github.com/ha-install/ha-install/provision/base/phase"
-	"github.com/ha-install/ha-install/provision/base/phase/steps"
 	"github.com/ha-install/ha-install/provision/kube"
 	"github.com/ha-install/ha-install/provision/kube/netplugin"
 	"github.com/ha-install/ha-install/provision/software/addonsource"
@@ -15,7 +14,7 @@ import (
 // InstallNetwork keeps the chart of spec.network.cni as an addon's is kept. It does not wait for the
 // chart's pods: the nodes for them may be dead, or have yet to join.
 func InstallNetwork(k *node.Kit, name string, chart func(context.Context) (*addonsource.Source, error)) phase.Phase {
-	read := steps.Asking(chart, func(ctx context.Context, a *addonsource.Source) (*installation, error) {
+	read := phase.Asking(chart, func(ctx context.Context, a *addonsource.Source) (*installation, error) {
 		c, err := open(ctx, k.Session)
 		if err != nil {
 			return nil, err
@@ -26,7 +25,7 @@ func InstallNetwork(k *node.Kit, name string, chart func(context.Context) (*addo
 	})
 	return phase.Phase{
 		Name: name, After: []string{"init"},
-		Done: steps.Asking(read, func(ctx context.Context, in *installation) (bool, error) { return in.has(ctx, in.addon) }),
+		Done: phase.Asking(read, func(ctx context.Context, in *installation) (bool, error) { return in.has(ctx, in.addon) }),
 		Do: func(ctx context.Context) error {
 			ctx, cancel := context.WithTimeout(ctx, timing.RestartTimeout)
 			defer cancel()
@@ -36,7 +35,7 @@ func InstallNetwork(k *node.Kit, name string, chart func(context.Context) (*addo
 			}
 			return in.run(ctx)
 		},
-		Explain: steps.Asking(read, func(ctx context.Context, in *installation) ([]phase.Change, error) {
+		Explain: phase.Asking(read, func(ctx context.Context, in *installation) ([]phase.Change, error) {
 			if !in.record.Installed {
 				return explainNetwork(in.addon), nil
 			}

@@ -14,7 +14,6 @@ import (
 	"github.com/ha-install/ha-install/provision/machine/declared"
 	"github.com/ha-install/ha-install/provision/machine/hostfiles"
 	"github.com/ha-install/ha-install/provision/machine/system"
-	"github.com/ha-install/ha-install/provision/machine/system/hostio"
 	"github.com/ha-install/ha-install/provision/remote/host"
 	"github.com/ha-install/ha-install/provision/run/session"
 	"github.com/ha-install/ha-install/provision/step/node"
@@ -38,7 +37,7 @@ func Configure(k *node.Kit, ih inventory.Host) phase.Phase {
 // warnDroppedPeers warns about keepalived peers that are no longer in the inventory. They stop
 // receiving VRRP advertisements, so any that still run take the VIP too.
 func warnDroppedPeers(ctx context.Context, s *session.Session, ih inventory.Host, movedFrom []string) error {
-	before, err := hostio.ReadOptional(ctx, s.On(ih.Name), templates.KeepalivedPath)
+	before, err := system.ReadOptional(ctx, s.On(ih.Name), templates.KeepalivedPath)
 	if before == nil {
 		return err
 	}

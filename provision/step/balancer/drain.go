@@ -11,7 +11,6 @@ import (
 
 	"github.com/ha-install/ha-install/inventory"
 	"github.com/ha-install/ha-install/provision/base/phase"
-	"github.com/ha-install/ha-install/provision/base/phase/steps"
 	"github.com/ha-install/ha-install/provision/check/gate"
 	"github.com/ha-install/ha-install/provision/machine/haproxy"
 	"github.com/ha-install/ha-install/provision/machine/system"
@@ -146,13 +145,13 @@ func ReadmitAfter(k *node.Kit, ih inventory.Host, draining ...string) phase.Phas
 func ReadmitAll(s *session.Session) phase.Phase {
 	p := ReadmitMasters(s, s.Cluster.ControlPlanes())
 	p.After = []string{"balancer", "join"}
-	p.Foresee = steps.Foresees(phase.AlreadyDone)
+	p.Foresee = phase.Foresees(phase.AlreadyDone)
 	return p
 }
 
 // ReadmitMasters ends the drain of each given master once its API server stays ready.
 func ReadmitMasters(s *session.Session, masters []inventory.Host) phase.Phase {
-	return steps.Over(phase.Phase{Name: "readmit"}, steps.Items[inventory.Host]{
+	return phase.Over(phase.Phase{Name: "readmit"}, phase.Items[inventory.Host]{
 		Due: func(ctx context.Context) ([]inventory.Host, error) { return drainedMasters(ctx, s, masters) },
 		Do: func(ctx context.Context, out []inventory.Host) error {
 			for _, ih := range out {

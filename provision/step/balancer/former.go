@@ -9,7 +9,6 @@ import (
 	"github.com/ha-install/ha-install/provision/machine/haproxy"
 	"github.com/ha-install/ha-install/provision/machine/hostfiles"
 	"github.com/ha-install/ha-install/provision/machine/system"
-	"github.com/ha-install/ha-install/provision/machine/system/hostio"
 	"github.com/ha-install/ha-install/provision/remote/host"
 	"github.com/ha-install/ha-install/provision/run/session"
 	"github.com/ha-install/ha-install/provision/step/node"
@@ -76,7 +75,7 @@ func retireWhile(s *session.Session, ih inventory.Host, file string, stop func(c
 	return phase.Phase{
 		Name: "retire", Host: ih.Name,
 		Done: func(ctx context.Context) (bool, error) {
-			content, err := hostio.ReadOptional(ctx, h, file)
+			content, err := system.ReadOptional(ctx, h, file)
 			return !hostfiles.HasHeader(content), err
 		},
 		Do: func(ctx context.Context) error {

@@ -10,7 +10,6 @@ import (
 	"github.com/ha-install/ha-install/provision/machine/declared"
 	"github.com/ha-install/ha-install/provision/machine/hostfiles"
 	"github.com/ha-install/ha-install/provision/machine/system"
-	"github.com/ha-install/ha-install/provision/machine/system/hostio"
 	"github.com/ha-install/ha-install/provision/remote/host"
 	"github.com/ha-install/ha-install/provision/run/gatekeeper"
 	"github.com/ha-install/ha-install/provision/run/session"
@@ -112,7 +111,7 @@ func missedHandover(ctx context.Context, k *node.Kit, ih inventory.Host) (bool, 
 		return false, nil
 	}
 	files, err := session.Gather(ctx, k.Session, append(heirs, ih), func(ctx context.Context, _ inventory.Host, h host.Host) ([]byte, error) {
-		return hostio.ReadOptional(ctx, h, templates.KeepalivedPath)
+		return system.ReadOptional(ctx, h, templates.KeepalivedPath)
 	})
 	vip := k.Cluster.Spec.LoadBalancer.VIP
 	forgot := func(heir inventory.Host) bool {

@@ -8,7 +8,6 @@ import (
 	"github.com/ha-install/ha-install/provision/base/phase"
 	"github.com/ha-install/ha-install/provision/machine/hostfiles"
 	"github.com/ha-install/ha-install/provision/machine/system"
-	"github.com/ha-install/ha-install/provision/machine/system/hostio"
 	"github.com/ha-install/ha-install/provision/remote/host"
 	"github.com/ha-install/ha-install/provision/run/session"
 	"github.com/ha-install/ha-install/provision/step/node"
@@ -47,7 +46,7 @@ func Reset(k *node.Kit, ih inventory.Host) phase.Phase {
 			if !k.Cluster.BalancingOn(ih).HasLocalBalancer(ih) {
 				return stopUnits(ctx, h)
 			}
-			vrrp, err := hostio.ReadOptional(ctx, h, templates.KeepalivedPath)
+			vrrp, err := system.ReadOptional(ctx, h, templates.KeepalivedPath)
 			if err != nil {
 				return err
 			}

@@ -19,7 +19,7 @@ import (
 	"github.com/ha-install/ha-install/provision/kube"
 	"github.com/ha-install/ha-install/provision/machine/kubehost"
 	"github.com/ha-install/ha-install/provision/machine/layout"
-	"github.com/ha-install/ha-install/provision/machine/system/hostio"
+	"github.com/ha-install/ha-install/provision/machine/system"
 	"github.com/ha-install/ha-install/provision/remote/host"
 	"github.com/ha-install/ha-install/provision/run/session"
 	"github.com/ha-install/ha-install/provision/step/node"
@@ -171,7 +171,7 @@ func checkInitResumable(ctx context.Context, k *node.Kit, cause error) error {
 // requireNoOtherEtcd fails if any master other than ih has an etcd manifest or etcd data.
 func requireNoOtherEtcd(ctx context.Context, s *session.Session, ih inventory.Host) error {
 	return s.Each(ctx, inventory.WithoutHost(s.Cluster, ih.Name).ControlPlanes(), func(ctx context.Context, _ inventory.Host, h host.Host) error {
-		has, err := hostio.Exists(ctx, h, layout.EtcdManifest, layout.EtcdMemberDir)
+		has, err := system.Exists(ctx, h, layout.EtcdManifest, layout.EtcdMemberDir)
 		if has {
 			return fmt.Errorf("it has etcd data, and no API server of the cluster answers: this is a cluster that is down, not a new one; run `ha-install status INVENTORY`")
 		}

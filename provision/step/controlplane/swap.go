@@ -7,7 +7,7 @@ import (
 	"github.com/ha-install/ha-install/inventory"
 	"github.com/ha-install/ha-install/provision/machine/kubehost"
 	"github.com/ha-install/ha-install/provision/machine/layout"
-	"github.com/ha-install/ha-install/provision/machine/system/hostio"
+	"github.com/ha-install/ha-install/provision/machine/system"
 	"github.com/ha-install/ha-install/provision/remote/host"
 	"github.com/ha-install/ha-install/templates/timing"
 )
@@ -103,5 +103,5 @@ func swapStaged(ctx context.Context, h host.Host, ih inventory.Host, files []hos
 // RestartOwed reports whether a swap was interrupted. Its files may all be in place, with a
 // kubelet that nothing restarts.
 func RestartOwed(ctx context.Context, h host.Reader) (bool, error) {
-	return hostio.Exists(ctx, h, layout.RestartOwedFile)
+	return system.Exists(ctx, h, layout.RestartOwedFile)
 }

@@ -8,16 +8,15 @@ import (
 
 	"github.com/ha-install/ha-install/provision/base/parallel"
 	"github.com/ha-install/ha-install/provision/base/phase"
-	"github.com/ha-install/ha-install/provision/base/phase/steps"
 	"github.com/ha-install/ha-install/provision/kube"
-	"github.com/ha-install/ha-install/provision/run/session/fetch"
+	"github.com/ha-install/ha-install/provision/run/session"
 )
 
 // requestsAtOnce bounds the requests of a step for the whole cluster.
 const requestsAtOnce = 64
 
 func (d *Drainer) nodesWhere(ctx context.Context, is func(corev1.Node) bool) (names []string, _ error) {
-	nodes, err := fetch.Nodes(ctx, d.Session)
+	nodes, err := session.FetchNodes(ctx, d.Session)
 	for _, n := range nodes {
 		if is(n) {
 			names = append(names, n.Name)
@@ -41,7 +40,7 @@ func (d *Drainer) CordonAll() phase.Phase {
 	return phase.Phase{
 		Name: "cordon", Done: d.noNode(open),
 		Do: d.Session.WithAPI(func(ctx context.Context, client *kube.Client) error {
-			nodes, err := fetch.Nodes(ctx, d.Session)
+			nodes, err := session.FetchNodes(ctx, d.Session)
 			if err != nil {
 				return err
 			}
@@ -65,7 +64,7 @@ func (d *Drainer) UncordonAll() phase.Phase {
 	return PastDeadWebhooks(d.Session, phase.Phase{
 		Name: "uncordon", Done: d.noNode(ours), After: []string{"start-kubelet"},
 		Do: func(ctx context.Context) error {
-			nodes, err := fetch.Nodes(ctx, d.Session)
+			nodes, err := session.FetchNodes(ctx, d.Session)
 			if err != nil {
 				return err
 			}
@@ -97,6 +96,6 @@ func (d *Drainer) AwaitAll() phase.Phase {
 			return despiteDeadWebhooks(ctx, d.Session, func(ctx context.Context) error { return d.forget(ctx, names...) })
 		},
 		After:   []string{"uncordon"},
-		Foresee: steps.Foresees(phase.ToChange, change),
+		Foresee: phase.Foresees(phase.ToChange, change),
 	}
 }

@@ -11,7 +11,6 @@ import (
 
 	"github.com/ha-install/ha-install/inventory"
 	"github.com/ha-install/ha-install/provision/base/phase"
-	"github.com/ha-install/ha-install/provision/base/phase/steps"
 	"github.com/ha-install/ha-install/provision/check/gate"
 	"github.com/ha-install/ha-install/provision/kube"
 	"github.com/ha-install/ha-install/provision/run/session"
@@ -162,7 +161,7 @@ func Uncordon(s *session.Session, ih inventory.Host, owner string) phase.Phase {
 		GateTimeout: timing.RestartTimeout,
 		After:       []string{"drain"},
 		Explain:     phase.Explains(explainUncordon(ih)...),
-		Foresee:     steps.Foresees(phase.ToChange, explainUncordon(ih)...),
+		Foresee:     phase.Foresees(phase.ToChange, explainUncordon(ih)...),
 	}
 }
 

@@ -8,10 +8,8 @@ import (
 
 	"github.com/ha-install/ha-install/provision/base/parallel"
 	"github.com/ha-install/ha-install/provision/base/phase"
-	"github.com/ha-install/ha-install/provision/base/phase/steps"
 	"github.com/ha-install/ha-install/provision/kube"
 	"github.com/ha-install/ha-install/provision/run/session"
-	"github.com/ha-install/ha-install/provision/run/session/fetch"
 )
 
 // LiftStale lifts those of our cordons whose operation is over, as the gatekeeper found it. With owners, it
@@ -21,9 +19,9 @@ func LiftStale(s *session.Session, owners ...string) phase.Phase {
 		wanted := len(owners) == 0 || slices.Contains(owners, n.Annotations[kube.CordonedBy])
 		return !wanted || !s.Admission().StaleCordon(s.Cluster, n)
 	}
-	return PastDeadWebhooks(s, steps.Over(phase.Phase{Name: "stale-cordons"}, steps.Items[corev1.Node]{
+	return PastDeadWebhooks(s, phase.Over(phase.Phase{Name: "stale-cordons"}, phase.Items[corev1.Node]{
 		Due: func(ctx context.Context) ([]corev1.Node, error) {
-			nodes, err := fetch.Nodes(ctx, s)
+			nodes, err := session.FetchNodes(ctx, s)
 			return slices.DeleteFunc(slices.Clone(nodes), kept), err
 		},
 		Do: func(ctx context.Context, due []corev1.Node) error { return lift(ctx, s, due) },

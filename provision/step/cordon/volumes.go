@@ -15,9 +15,7 @@ import (
 	"github.com/ha-install/ha-install/provision/base/parallel"
 	"github.com/ha-install/ha-install/provision/base/phase"
 	"github.com/ha-install/ha-install/provision/kube"
-	"github.com/ha-install/ha-install/provision/kube/podlist"
 	"github.com/ha-install/ha-install/provision/run/session"
-	"github.com/ha-install/ha-install/provision/run/session/fetch"
 )
 
 // wave says when a pod stops before a shutdown.
@@ -76,7 +74,7 @@ func (d *Drainer) waves(ctx context.Context, client *kube.Client) (map[wave][]co
 		}
 	}
 	all := map[wave][]corev1.Pod{}
-	err = fetch.EachPodOf(ctx, d.Session, metav1.NamespaceAll, podlist.Scheduled, func(p corev1.Pod) {
+	err = session.EachPodOf(ctx, d.Session, metav1.NamespaceAll, kube.ScheduledPods, func(p corev1.Pod) {
 		if w := waveOf(&p, local); w != withHost && slices.Contains(up, p.Spec.NodeName) {
 			all[w] = append(all[w], p)
 		}

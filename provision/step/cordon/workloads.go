@@ -16,10 +16,9 @@ import (
 	"k8s.io/apimachinery/pkg/types"
 
 	"github.com/ha-install/ha-install/provision/base/phase"
-	"github.com/ha-install/ha-install/provision/base/phase/steps"
 	"github.com/ha-install/ha-install/provision/kube"
 	"github.com/ha-install/ha-install/provision/kube/workload"
-	"github.com/ha-install/ha-install/provision/run/session/fetch"
+	"github.com/ha-install/ha-install/provision/run/session"
 )
 
 // DefaultWorkloadTimeout is the default time for evicted workloads to become ready again.
@@ -111,7 +110,7 @@ func (d *Drainer) AwaitWorkloads(name string) phase.Phase {
 	p := phase.Phase{
 		Name: "workloads", Host: name,
 		Done: func(ctx context.Context) (bool, error) {
-			n, err := fetch.Node(ctx, d.Session, name)
+			n, err := session.FetchNode(ctx, d.Session, name)
 			if apierrors.IsNotFound(err) {
 				return true, nil
 			}
@@ -129,7 +128,7 @@ func (d *Drainer) AwaitWorkloads(name string) phase.Phase {
 		change.Text = "forgets the workloads that an earlier run evicted"
 	} else {
 		p.After = []string{"drain"}
-		p.Foresee = steps.Foresees(phase.ToChange, change)
+		p.Foresee = phase.Foresees(phase.ToChange, change)
 	}
 	p.Explain = phase.Explains(change)
 	return p
@@ -153,7 +152,7 @@ func (d *Drainer) awaitOwed(ctx context.Context, name string) (names []string, e
 	if d.Workloads.Ignore {
 		return nil, nil
 	}
-	nodes, err := fetch.Nodes(ctx, d.Session)
+	nodes, err := session.FetchNodes(ctx, d.Session)
 	if err != nil {
 		return nil, err
 	}

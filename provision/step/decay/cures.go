@@ -25,7 +25,7 @@ import (
 	"github.com/ha-install/ha-install/provision/machine/declared"
 	"github.com/ha-install/ha-install/provision/machine/system"
 	"github.com/ha-install/ha-install/provision/remote/host"
-	"github.com/ha-install/ha-install/provision/run/session/fetch"
+	"github.com/ha-install/ha-install/provision/run/session"
 )
 
 // The scripts that repair a node's pod network in place.
@@ -112,7 +112,7 @@ func (r repair) reserveAddresses(ctx context.Context, of []declared.Sandbox) err
 }
 
 func (r repair) raiseBridge(ctx context.Context, loose []declared.Sandbox) error {
-	n, err := fetch.Node(ctx, r.Session, r.node)
+	n, err := session.FetchNode(ctx, r.Session, r.node)
 	if err != nil {
 		return err
 	}

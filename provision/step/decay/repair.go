@@ -11,7 +11,6 @@ import (
 
 	"github.com/ha-install/ha-install/provision/base/advice"
 	"github.com/ha-install/ha-install/provision/base/phase"
-	"github.com/ha-install/ha-install/provision/base/phase/steps"
 	"github.com/ha-install/ha-install/provision/kube"
 	"github.com/ha-install/ha-install/provision/kube/workload"
 	"github.com/ha-install/ha-install/provision/machine/declared"
@@ -77,7 +76,7 @@ func (r repair) anew() phase.Phase {
 }
 
 func (r repair) phase(name string, part func(Finding) Finding) phase.Phase {
-	return steps.With(phase.Phase{Name: name, Host: r.node}, steps.Work[Finding]{
+	return phase.With(phase.Phase{Name: name, Host: r.node}, phase.Work[Finding]{
 		Read: session.FromAPI(r.Session, func(ctx context.Context, client *kube.Client) (Finding, error) {
 			f, err := Examine(ctx, r.Session, client, r.node)
 			return part(f), err

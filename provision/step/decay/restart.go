@@ -13,7 +13,6 @@ import (
 	"github.com/ha-install/ha-install/provision/base/phase"
 	"github.com/ha-install/ha-install/provision/kube"
 	"github.com/ha-install/ha-install/provision/kube/clusterdns"
-	"github.com/ha-install/ha-install/provision/kube/podstate"
 	"github.com/ha-install/ha-install/provision/kube/workload"
 	"github.com/ha-install/ha-install/provision/machine/declared"
 	"github.com/ha-install/ha-install/provision/run/session"
@@ -99,7 +98,7 @@ func suspectPods(ctx context.Context, s *session.Session, client *kube.Client) (
 }
 
 // backsOff finds a pod whose next start may be five minutes away, although its cause may be gone.
-func backsOff(p *corev1.Pod) bool { return !workload.Ready(p) && podstate.Of(p).Restarts > 1 }
+func backsOff(p *corev1.Pod) bool { return !workload.Ready(p) && kube.JudgePod(p).Restarts > 1 }
 
 // blame returns the nodes whose daemons could explain the failed lookups. Of two nodes that do not reach each
 // other, it takes the one that fails more often, or else both.

@@ -7,7 +7,6 @@ import (
 
 	"github.com/ha-install/ha-install/inventory"
 	"github.com/ha-install/ha-install/provision/base/phase"
-	"github.com/ha-install/ha-install/provision/base/phase/steps"
 	"github.com/ha-install/ha-install/provision/base/units"
 	"github.com/ha-install/ha-install/provision/check/gate"
 	"github.com/ha-install/ha-install/provision/etcd/quorum"
@@ -56,7 +55,7 @@ func (r *Rebuild) ReclaimSpace() phase.Phase {
 			return DisarmAll(ctx, r.Session)
 		},
 		After:   []string{"start-etcd"},
-		Foresee: steps.Foresees(phase.NotKnown),
+		Foresee: phase.Foresees(phase.NotKnown),
 		Explain: phase.Explains(phase.Change{
 			Kind: phase.ChangeRun, Name: "etcd's databases",
 			Text: "compacted, defragmented and their alarms taken back: they are at their quota",

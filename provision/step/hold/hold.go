@@ -13,7 +13,6 @@ import (
 	"github.com/ha-install/ha-install/provision/etcd/quorum"
 	"github.com/ha-install/ha-install/provision/machine/layout"
 	"github.com/ha-install/ha-install/provision/machine/system"
-	"github.com/ha-install/ha-install/provision/machine/system/hostio"
 	"github.com/ha-install/ha-install/provision/remote/host"
 	"github.com/ha-install/ha-install/provision/run/gatekeeper"
 	"github.com/ha-install/ha-install/provision/run/session"
@@ -49,7 +48,7 @@ func flag(daemon string) host.File {
 // Held reports whether a daemon is held. The kubelet's file comes last, also on a host without a kubelet, so
 // it says that the whole host has stopped.
 func Held(ctx context.Context, h host.Reader, daemon string) (bool, error) {
-	return hostio.Exists(ctx, h, gatekeeper.HoldFile(daemon))
+	return system.Exists(ctx, h, gatekeeper.HoldFile(daemon))
 }
 
 // Turn stops a host that serves, behind the usual gates.

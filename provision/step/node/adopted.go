@@ -19,7 +19,7 @@ import (
 	"github.com/ha-install/ha-install/provision/machine/hostpkg"
 	"github.com/ha-install/ha-install/provision/machine/kubehost"
 	"github.com/ha-install/ha-install/provision/machine/layout"
-	"github.com/ha-install/ha-install/provision/machine/system/hostio"
+	"github.com/ha-install/ha-install/provision/machine/system"
 	"github.com/ha-install/ha-install/provision/remote/host"
 	"github.com/ha-install/ha-install/provision/run/state"
 	"github.com/ha-install/ha-install/provision/software/bundle"
@@ -169,7 +169,7 @@ func (k *Kit) carryNewKey(ctx context.Context) error {
 		return nil
 	}
 	file := templates.CarriedBy(k.Cluster).Encryption
-	with, err := k.Where(ctx, k.Cluster.ControlPlanes(), hostio.Has(file))
+	with, err := k.Where(ctx, k.Cluster.ControlPlanes(), system.Has(file))
 	if err == nil && len(with) == 0 {
 		k.Secrets.Carried = []templates.File{{Path: file, Mode: 0o600, Content: k.Secrets.Encryption, Secret: true}}
 	}

@@ -5,7 +5,6 @@ import (
 
 	"github.com/ha-install/ha-install/inventory"
 	"github.com/ha-install/ha-install/provision/base/phase"
-	"github.com/ha-install/ha-install/provision/base/phase/steps"
 	"github.com/ha-install/ha-install/provision/base/shell"
 	"github.com/ha-install/ha-install/provision/machine/declared"
 	"github.com/ha-install/ha-install/provision/machine/firewall"
@@ -23,7 +22,7 @@ func OpenFirewalls(k *Kit) []phase.Stage {
 func openFirewall(k *Kit, ih inventory.Host) phase.Phase {
 	h := k.On(ih.Name)
 	p := phase.Phase{Name: firewall.Phase, Host: ih.Name, ForAll: true} // phases on other hosts connect to this one
-	return steps.With(p, steps.Work[firewall.Change]{
+	return phase.With(p, phase.Work[firewall.Change]{
 		Read: func(ctx context.Context) (firewall.Change, error) { return firewall.Missing(ctx, k.Cluster, ih, h) },
 		Done: firewall.Change.Empty,
 		Do: func(ctx context.Context, missing firewall.Change) error {

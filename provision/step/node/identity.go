@@ -9,10 +9,8 @@ import (
 	"github.com/ha-install/ha-install/inventory"
 	"github.com/ha-install/ha-install/provision/backup"
 	"github.com/ha-install/ha-install/provision/base/phase"
-	"github.com/ha-install/ha-install/provision/base/phase/steps"
 	"github.com/ha-install/ha-install/provision/machine/hostfiles"
 	"github.com/ha-install/ha-install/provision/machine/system"
-	"github.com/ha-install/ha-install/provision/machine/system/hostio"
 	"github.com/ha-install/ha-install/provision/remote/host"
 	"github.com/ha-install/ha-install/provision/run/session"
 	"github.com/ha-install/ha-install/provision/run/state"
@@ -27,7 +25,7 @@ type identityCopies struct {
 
 // ShareIdentity gives every master the cluster's age identity, and makes one if there is none. It restarts nothing.
 func ShareIdentity(k *Kit) phase.Phase {
-	return steps.With(phase.Phase{Name: "identity"}, steps.Work[identityCopies]{
+	return phase.With(phase.Phase{Name: "identity"}, phase.Work[identityCopies]{
 		Read: k.readIdentityCopies,
 		Done: func(c identityCopies) bool { return len(c.due) == 0 },
 		Do: func(ctx context.Context, c identityCopies) (err error) {
@@ -60,7 +58,7 @@ func identityFile(id backup.Identity) []host.File {
 // readIdentityCopies merges what the masters have with the identity of a backup that is being restored.
 func (k *Kit) readIdentityCopies(ctx context.Context) (c identityCopies, _ error) {
 	held, err := session.GatherOrLeaveOut(ctx, k.Session, k.Cluster.ControlPlanes(), func(ctx context.Context, _ inventory.Host, h host.Host) ([]byte, error) {
-		return hostio.ReadOptional(ctx, h, backup.IdentityPath)
+		return system.ReadOptional(ctx, h, backup.IdentityPath)
 	})
 	if err != nil {
 		return c, err
@@ -87,7 +85,7 @@ func (k *Kit) readIdentityCopies(ctx context.Context) (c identityCopies, _ error
 // removeIdentity takes the cluster's identity from a host that leaves it, because it opens all later backups too.
 // It may be the last copy, so it is only moved aside if this machine cannot keep one.
 func removeIdentity(ctx context.Context, k *Kit, h host.Host) error {
-	file, err := hostio.ReadOptional(ctx, h, backup.IdentityPath)
+	file, err := system.ReadOptional(ctx, h, backup.IdentityPath)
 	if file == nil {
 		return err
 	}

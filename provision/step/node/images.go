@@ -14,7 +14,6 @@ import (
 
 	"github.com/ha-install/ha-install/inventory"
 	"github.com/ha-install/ha-install/provision/base/phase"
-	"github.com/ha-install/ha-install/provision/base/phase/steps"
 	"github.com/ha-install/ha-install/provision/base/units"
 	"github.com/ha-install/ha-install/provision/machine/spread"
 	"github.com/ha-install/ha-install/provision/machine/system"
@@ -37,7 +36,7 @@ func ImagesWith(k *Kit, ih inventory.Host, purposes ...string) phase.Phase {
 			return predictImages(ctx, k, ih, purposes)
 		},
 	}
-	return Sharing(k, steps.With(p, steps.Work[imagesDue]{
+	return Sharing(k, phase.With(p, phase.Work[imagesDue]{
 		Read: func(ctx context.Context) (imagesDue, error) { return findImagesDue(ctx, k, ih, purposes) },
 		Done: imagesDue.none,
 		Do: func(ctx context.Context, due imagesDue) error {

@@ -8,7 +8,7 @@ import (
 
 	"github.com/ha-install/ha-install/provision/base/failure"
 	"github.com/ha-install/ha-install/provision/machine/kubehost"
-	"github.com/ha-install/ha-install/provision/machine/system/hostio"
+	"github.com/ha-install/ha-install/provision/machine/system"
 	"github.com/ha-install/ha-install/templates/kubeadm"
 )
 
@@ -21,7 +21,7 @@ func checkInitSettingsUnchanged(ctx context.Context, k *Kit) error {
 	if k.Established || !k.InitStarted || k.StartsFromBackup() {
 		return nil
 	}
-	previous, err := hostio.ReadOptional(ctx, k.On(k.First.Name), kubehost.InitConfig)
+	previous, err := system.ReadOptional(ctx, k.On(k.First.Name), kubehost.InitConfig)
 	if previous == nil {
 		return err
 	}

@@ -14,7 +14,6 @@ import (
 	"github.com/ha-install/ha-install/provision/base/phase"
 	"github.com/ha-install/ha-install/provision/kube"
 	"github.com/ha-install/ha-install/provision/run/session"
-	"github.com/ha-install/ha-install/provision/run/session/fetch"
 )
 
 // Labels puts the inventory's labels and taints on a Node, and removes those that the inventory has
@@ -70,7 +69,7 @@ type nodeLabels struct {
 }
 
 func (l nodeLabels) compare(ctx context.Context) (kube.NodeDifference, error) {
-	n, err := fetch.Node(ctx, l.kit.Session, l.node)
+	n, err := session.FetchNode(ctx, l.kit.Session, l.node)
 	if err != nil {
 		return kube.NodeDifference{}, err
 	}

@@ -14,7 +14,7 @@ import (
 	"github.com/ha-install/ha-install/provision/machine/hostfacts"
 	"github.com/ha-install/ha-install/provision/machine/kubehost"
 	"github.com/ha-install/ha-install/provision/machine/layout"
-	"github.com/ha-install/ha-install/provision/machine/system/hostio"
+	"github.com/ha-install/ha-install/provision/machine/system"
 	"github.com/ha-install/ha-install/provision/remote/host"
 	"github.com/ha-install/ha-install/provision/run/session"
 )
@@ -76,7 +76,7 @@ func findLeftBehind(ctx context.Context, s *session.Session, facts map[string]Ho
 			return false, err
 		}
 		if slices.Contains(cas.current, ca) {
-			return hostio.Exists(ctx, h, layout.RestartOwedFile) // its return was interrupted
+			return system.Exists(ctx, h, layout.RestartOwedFile) // its return was interrupted
 		}
 		return slices.Contains(former, facts[ih.Name].Marker.CASHA256) || slices.Contains(cas.kept, ca), nil
 	})
@@ -96,7 +96,7 @@ func readClusterCAs(ctx context.Context, s *session.Session, masters []inventory
 		paths = append(paths, path.Join(KeptBeforeRotation(set), "pki", pki.CACert))
 	}
 	all, err := session.Gather(ctx, s, masters, func(ctx context.Context, _ inventory.Host, h host.Host) (map[string][]byte, error) {
-		return hostio.ReadAll(ctx, h, paths...) // a master that joined later has kept nothing
+		return system.ReadAll(ctx, h, paths...) // a master that joined later has kept nothing
 	})
 	for _, files := range all {
 		for file, ca := range files {
@@ -113,7 +113,7 @@ func readClusterCAs(ctx context.Context, s *session.Session, masters []inventory
 // readWorkerTrust returns the fingerprint of a worker's CA, and the "host:port" that its kubelet
 // talks to. server is "" if the worker has not joined a cluster.
 func readWorkerTrust(ctx context.Context, h host.Reader) (ca, server string, _ error) {
-	files, err := hostio.ReadAll(ctx, h, ClusterCAFile, kubehost.KubeletConf)
+	files, err := system.ReadAll(ctx, h, ClusterCAFile, kubehost.KubeletConf)
 	certificate, kubeconfig := files[ClusterCAFile], files[kubehost.KubeletConf]
 	if certificate == nil || kubeconfig == nil {
 		return "", "", err

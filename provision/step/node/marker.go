@@ -10,9 +10,8 @@ import (
 
 	"github.com/ha-install/ha-install/inventory"
 	"github.com/ha-install/ha-install/provision/base/phase"
-	"github.com/ha-install/ha-install/provision/base/phase/steps"
 	"github.com/ha-install/ha-install/provision/machine/layout"
-	"github.com/ha-install/ha-install/provision/machine/system/hostio"
+	"github.com/ha-install/ha-install/provision/machine/system"
 	"github.com/ha-install/ha-install/provision/remote/host"
 	"github.com/ha-install/ha-install/provision/run/state"
 )
@@ -61,14 +60,14 @@ func updateMarker(k *Kit, name string, ih inventory.Host, known func() state.Mar
 		}
 		return markers{seen, m}, nil
 	}
-	return steps.With(phase.Phase{Name: name, Host: ih.Name}, steps.Work[markers]{
+	return phase.With(phase.Phase{Name: name, Host: ih.Name}, phase.Work[markers]{
 		Read: read,
 		Done: func(m markers) bool { return m.seen == m.wanted },
 		Do: func(ctx context.Context, m markers) error {
 			if removed := m.seen.Removed; removed != "" {
 				phase.Tell(ctx, ih.Name+" was removed by ha-install remove ("+removed+"); it is in the inventory, so it joins again")
 			}
-			return hostio.WriteJSON(ctx, h, layout.MarkerFile, 0o644, m.wanted)
+			return system.WriteJSON(ctx, h, layout.MarkerFile, 0o644, m.wanted)
 		},
 		Explain: func(ctx context.Context, m markers) ([]phase.Change, error) {
 			return explainMarker(ctx, k, h, m.wanted)

@@ -19,7 +19,6 @@ import (
 	"github.com/ha-install/ha-install/provision/machine/kubeletflags"
 	"github.com/ha-install/ha-install/provision/machine/system"
 	"github.com/ha-install/ha-install/provision/run/session"
-	"github.com/ha-install/ha-install/provision/run/session/fetch"
 	"github.com/ha-install/ha-install/templates/timing"
 )
 
@@ -118,7 +117,7 @@ type repairer struct {
 }
 
 func (r repairer) read(ctx context.Context) (nodeRepair, error) {
-	n, err := fetch.Node(ctx, r.Session, r.ih.Name)
+	n, err := session.FetchNode(ctx, r.Session, r.ih.Name)
 	if err == nil && r.roleOnly && kube.IsControlPlane(n) {
 		return nodeRepair{}, nil
 	}

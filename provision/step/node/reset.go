@@ -11,7 +11,6 @@ import (
 	"github.com/ha-install/ha-install/provision/machine/hostfiles"
 	"github.com/ha-install/ha-install/provision/machine/layout"
 	"github.com/ha-install/ha-install/provision/machine/system"
-	"github.com/ha-install/ha-install/provision/machine/system/hostio"
 	"github.com/ha-install/ha-install/provision/remote/host"
 	"github.com/ha-install/ha-install/templates"
 )
@@ -72,7 +71,7 @@ func Unmark(k *Kit, ih inventory.Host) phase.Phase {
 // HasBackupSchedule reports whether a host has any file of the backup schedule. The
 // configuration file is removed last.
 func HasBackupSchedule(ctx context.Context, h host.Reader) (bool, error) {
-	return hostio.Exists(ctx, h, append(scheduleUnitFiles(), backupScheduleSigns...)...)
+	return system.Exists(ctx, h, append(scheduleUnitFiles(), backupScheduleSigns...)...)
 }
 
 // backupScheduleSigns are the file that an installation writes first, and the one that a removal deletes last.

@@ -16,7 +16,6 @@ import (
 	"github.com/ha-install/ha-install/provision/backup"
 	"github.com/ha-install/ha-install/provision/base/failure"
 	"github.com/ha-install/ha-install/provision/base/phase"
-	"github.com/ha-install/ha-install/provision/base/phase/steps"
 	"github.com/ha-install/ha-install/provision/kube/pki"
 	"github.com/ha-install/ha-install/provision/machine/hostfiles"
 	"github.com/ha-install/ha-install/provision/machine/keyring"
@@ -270,17 +269,17 @@ func PushSecrets(k *Kit, ih inventory.Host) phase.Phase {
 	}
 	return phase.Phase{
 		Name: "certificates", Host: ih.Name,
-		Done: steps.Asking(wanted, func(ctx context.Context, files []host.File) (bool, error) {
+		Done: phase.Asking(wanted, func(ctx context.Context, files []host.File) (bool, error) {
 			differ, err := hostfiles.Differing(ctx, h, files)
 			return len(differ) == 0, err
 		}),
-		Do: steps.Doing(wanted, func(ctx context.Context, files []host.File) error {
+		Do: phase.Doing(wanted, func(ctx context.Context, files []host.File) error {
 			if err := k.moveUnusedKeysAside(ctx, ih, files); err != nil {
 				return err
 			}
 			return hostfiles.Put(ctx, h, files)
 		}),
-		Explain: steps.Asking(wanted, func(ctx context.Context, files []host.File) ([]phase.Change, error) {
+		Explain: phase.Asking(wanted, func(ctx context.Context, files []host.File) ([]phase.Change, error) {
 			return ExplainFiles(ctx, k, h, files)
 		}),
 	}

@@ -8,16 +8,13 @@ import (
 
 	"github.com/ha-install/ha-install/inventory"
 	"github.com/ha-install/ha-install/provision/base/phase"
-	"github.com/ha-install/ha-install/provision/base/phase/steps"
 	"github.com/ha-install/ha-install/provision/check/gate"
 	"github.com/ha-install/ha-install/provision/kube"
 	"github.com/ha-install/ha-install/provision/machine/hostfiles"
 	"github.com/ha-install/ha-install/provision/machine/kubehost"
 	"github.com/ha-install/ha-install/provision/machine/system"
-	"github.com/ha-install/ha-install/provision/machine/system/hostio"
 	"github.com/ha-install/ha-install/provision/remote/host"
 	"github.com/ha-install/ha-install/provision/run/session"
-	"github.com/ha-install/ha-install/provision/run/session/fetch"
 	"github.com/ha-install/ha-install/templates"
 	"github.com/ha-install/ha-install/templates/kubeadm"
 	"github.com/ha-install/ha-install/templates/timing"
@@ -33,7 +30,7 @@ func JoinWorker(k *Kit, ih inventory.Host) phase.Phase {
 			if err != nil || len(seen) == 0 {
 				return false, err
 			}
-			return fetch.HasNode(ctx, k.Session, ih.Name)
+			return session.HasNode(ctx, k.Session, ih.Name)
 		},
 		Needs: []phase.Check{gate.EndpointReachableFrom(k.Session, ih)},
 		Do: k.WithAPI(func(ctx context.Context, client *kube.Client) error {
@@ -123,7 +120,7 @@ func DeleteLeftoverTokens(s *session.Session) phase.Phase {
 			if n, err := client.CountTokens(ctx, kubeadm.InitTokenDescription); err != nil || n > 0 {
 				return false, err
 			}
-			left, err := s.Where(ctx, s.Cluster.Workers(), hostio.Has(kubehost.DiscoveryFile))
+			left, err := s.Where(ctx, s.Cluster.Workers(), system.Has(kubehost.DiscoveryFile))
 			return len(left) == 0, err
 		}),
 		Do: s.WithAPI(func(ctx context.Context, client *kube.Client) error {
@@ -137,7 +134,7 @@ func DeleteLeftoverTokens(s *session.Session) phase.Phase {
 		After:   []string{"init", "kubeadm-config"},
 		Explain: phase.Explains(explainTokens()...),
 		// kubeadm always creates a token, whatever its configuration says.
-		Foresee: steps.Foresees(phase.ToChange, explainTokens()...),
+		Foresee: phase.Foresees(phase.ToChange, explainTokens()...),
 	}
 }
 

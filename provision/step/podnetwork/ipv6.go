@@ -12,12 +12,10 @@ import (
 
 	"github.com/ha-install/ha-install/inventory"
 	"github.com/ha-install/ha-install/provision/base/phase"
-	"github.com/ha-install/ha-install/provision/base/phase/steps"
 	"github.com/ha-install/ha-install/provision/kube"
 	"github.com/ha-install/ha-install/provision/machine/layout"
 	"github.com/ha-install/ha-install/provision/run/gatekeeper"
 	"github.com/ha-install/ha-install/provision/run/session"
-	"github.com/ha-install/ha-install/provision/run/session/fetch"
 	"github.com/ha-install/ha-install/provision/step/repoint"
 	"github.com/ha-install/ha-install/templates/flannel"
 )
@@ -53,8 +51,8 @@ func PinIPv6(s *session.Session) []phase.Phase {
 	explain := func(node string) phase.Change {
 		return phase.Change{Kind: phase.ChangeObject, Name: "Node " + node, Text: "names its IPv6 address for flannel, which restarts if it uses another"}
 	}
-	p := phase.Phase{Name: "flannel-ipv6", After: []string{"init", "join"}, Foresee: steps.Foresees(phase.ToChange, explain("of each new host"))}
-	p = steps.Over(p, steps.Items[tunnelEnd]{
+	p := phase.Phase{Name: "flannel-ipv6", After: []string{"init", "join"}, Foresee: phase.Foresees(phase.ToChange, explain("of each new host"))}
+	p = phase.Over(p, phase.Items[tunnelEnd]{
 		Due:     func(ctx context.Context) ([]tunnelEnd, error) { return unpinned(ctx, s) },
 		Explain: func(t tunnelEnd) phase.Change { return explain(t.node) },
 	})
@@ -67,7 +65,7 @@ type tunnelEnd struct{ node, wanted, pinned, announced string }
 
 // unpinned lists the nodes whose flannel does not use their address, or may choose another at its next start.
 func unpinned(ctx context.Context, s *session.Session) (due []tunnelEnd, _ error) {
-	nodes, err := fetch.Nodes(ctx, s)
+	nodes, err := session.FetchNodes(ctx, s)
 	wanted := map[string]string{}
 	for _, ih := range s.Remaining(s.Cluster.Nodes()) {
 		wanted[ih.Name] = ih.IPOf(inventory.IPv6).String()

@@ -15,13 +15,11 @@ import (
 
 	"github.com/ha-install/ha-install/inventory"
 	"github.com/ha-install/ha-install/provision/base/phase"
-	"github.com/ha-install/ha-install/provision/base/phase/steps"
 	"github.com/ha-install/ha-install/provision/kube"
 	"github.com/ha-install/ha-install/provision/kube/netplugin"
 	"github.com/ha-install/ha-install/provision/machine/system"
 	"github.com/ha-install/ha-install/provision/remote/host"
 	"github.com/ha-install/ha-install/provision/run/session"
-	"github.com/ha-install/ha-install/provision/run/session/fetch"
 	"github.com/ha-install/ha-install/templates/flannel"
 )
 
@@ -112,7 +110,7 @@ func (l Links) staleness(n *corev1.Node) (is staleness) {
 // Repair connects a Node that registered again to the pod network. The Node must be about to exist.
 func Repair(s *session.Session, ih inventory.Host) phase.Phase {
 	r := networkRepair{s, ih.Name, netplugin.Of(s.Cluster)}
-	return steps.With(phase.Phase{Name: "repair-network", Host: ih.Name}, steps.Work[staleness]{
+	return phase.With(phase.Phase{Name: "repair-network", Host: ih.Name}, phase.Work[staleness]{
 		Read: r.read, Do: r.do,
 		Done: func(is staleness) bool { return !is.any() },
 		Explain: func(_ context.Context, is staleness) ([]phase.Change, error) {
@@ -144,7 +142,7 @@ func (r networkRepair) read(ctx context.Context) (staleness, error) {
 			links.agent = append(links.agent, subnet.Addr())
 		}
 	}
-	n, err := fetch.Node(ctx, r.Session, r.node)
+	n, err := session.FetchNode(ctx, r.Session, r.node)
 	if apierrors.IsNotFound(err) {
 		return links.staleness(nil), nil
 	}

@@ -19,10 +19,8 @@ import (
 	"github.com/ha-install/ha-install/provision/base/failure"
 	"github.com/ha-install/ha-install/provision/base/phase"
 	"github.com/ha-install/ha-install/provision/check/gate"
-	"github.com/ha-install/ha-install/provision/check/gate/daemons"
 	"github.com/ha-install/ha-install/provision/kube"
 	"github.com/ha-install/ha-install/provision/kube/netplugin"
-	"github.com/ha-install/ha-install/provision/kube/podstate"
 	"github.com/ha-install/ha-install/provision/kube/workload"
 	"github.com/ha-install/ha-install/provision/machine/diagnose"
 	"github.com/ha-install/ha-install/provision/run/session"
@@ -36,8 +34,8 @@ func AwaitPlugin(s *session.Session, except ...string) []phase.Stage {
 	if t.Release == "" {
 		return nil
 	}
-	agents := UnlessAgentCrashes(s, daemons.RolledOut(s, t.Agent.Namespace, t.Agent.Name, except...))
-	limit := daemons.Timeout(s) + timing.RestartTimeout // each of up to ten rounds must stay ready for a while
+	agents := UnlessAgentCrashes(s, gate.RolledOut(s, t.Agent.Namespace, t.Agent.Name, except...))
+	limit := gate.RolloutTimeout(s) + timing.RestartTimeout // each of up to ten rounds must stay ready for a while
 	return []phase.Stage{phase.One(phase.Phase{Name: "network-rollout", Gate: []phase.Check{OperatorRuns(s), agents}, GateTimeout: limit})}
 }
 
@@ -62,7 +60,7 @@ func UnlessAgentCrashes(s *session.Session, c phase.Check) phase.Check {
 			return waiting
 		}
 		for _, p := range pods.Items {
-			v := podstate.Of(&p)
+			v := kube.JudgePod(&p)
 			if first, seen := before[p.UID]; !seen {
 				before[p.UID] = v.Restarts
 			} else if v.Restarts > first && v.Restarts >= hopelessRestarts && v.Ended != nil && v.Ended.ExitCode != 0 {

@@ -18,7 +18,6 @@ import (
 	"github.com/ha-install/ha-install/provision/etcd"
 	"github.com/ha-install/ha-install/provision/kube"
 	"github.com/ha-install/ha-install/provision/run/session"
-	"github.com/ha-install/ha-install/provision/run/session/fetch"
 	"github.com/ha-install/ha-install/provision/step/cordon"
 	"github.com/ha-install/ha-install/templates/timing"
 )
@@ -167,7 +166,7 @@ func ask(ctx context.Context, s *session.Session, w Work, tried *trialCount) fin
 		return append(askAll(ctx, questions), unanswered(question{about: "the cluster", needed: w.needsAPI()}, err))
 	}
 	r := &rehearsal{Work: w, session: s, client: client, counted: tried}
-	r.cluster = sync.OnceValues(func() (clusterNodes, error) { return fetch.Nodes(ctx, s) })
+	r.cluster = sync.OnceValues(func() (clusterNodes, error) { return session.FetchNodes(ctx, s) })
 	r.stopped = sync.OnceValue(func() map[string]bool { return r.stoppedKubelets(ctx) })
 	return askAll(ctx, append(questions,
 		question{"the Nodes", len(w.Ready) > 0, r.nodes},

@@ -7,7 +7,7 @@ import (
 	"github.com/ha-install/ha-install/inventory"
 	"github.com/ha-install/ha-install/provision/base/failure"
 	"github.com/ha-install/ha-install/provision/machine/kubehost"
-	"github.com/ha-install/ha-install/provision/machine/system/hostio"
+	"github.com/ha-install/ha-install/provision/machine/system"
 	"github.com/ha-install/ha-install/provision/remote/host"
 	"github.com/ha-install/ha-install/provision/run/session"
 )
@@ -20,7 +20,7 @@ func RequireEndpointName(ctx context.Context, s *session.Session, why, run strin
 	}
 	name := s.Cluster.Spec.Endpoint.Host
 	lacking, err := s.Where(ctx, s.Cluster.ControlPlanes(), func(ctx context.Context, _ inventory.Host, h host.Host) (bool, error) {
-		serving, err := hostio.ReadCertificate(ctx, h, kubehost.PKIDir+"/apiserver.crt")
+		serving, err := system.ReadCertificate(ctx, h, kubehost.PKIDir+"/apiserver.crt")
 		return err == nil && serving.VerifyHostname(name) != nil, err
 	})
 	if err != nil || len(lacking) == 0 {

@@ -14,7 +14,6 @@ import (
 	"github.com/ha-install/ha-install/provision/machine/keyring"
 	"github.com/ha-install/ha-install/provision/machine/kubehost"
 	"github.com/ha-install/ha-install/provision/machine/system"
-	"github.com/ha-install/ha-install/provision/machine/system/hostio"
 	"github.com/ha-install/ha-install/provision/remote/host"
 	"github.com/ha-install/ha-install/provision/run/session"
 	"github.com/ha-install/ha-install/provision/step/controlplane"
@@ -95,7 +94,7 @@ func OutsideWorkers(ctx context.Context, s *session.Session) (names []string) {
 // Record gives every master a record of unfinished work.
 func Record[T any](ctx context.Context, s *session.Session, path string, record T) error {
 	return s.Each(ctx, s.Cluster.ControlPlanes(), func(ctx context.Context, _ inventory.Host, h host.Host) error {
-		return hostio.WriteJSON(ctx, h, path, 0o600, record)
+		return system.WriteJSON(ctx, h, path, 0o600, record)
 	})
 }
 

@@ -16,7 +16,6 @@ import (
 	"github.com/ha-install/ha-install/inventory"
 	"github.com/ha-install/ha-install/provision/base/phase"
 	"github.com/ha-install/ha-install/provision/kube"
-	"github.com/ha-install/ha-install/provision/kube/update"
 	"github.com/ha-install/ha-install/provision/machine/kubehost"
 	"github.com/ha-install/ha-install/provision/machine/layout"
 	"github.com/ha-install/ha-install/provision/remote/host"
@@ -26,15 +25,15 @@ import (
 )
 
 // configMaps ends with kubeadm-config, which therefore says whether the others were changed.
-func configMaps(c *inventory.Cluster, from string) []update.ConfigMap {
+func configMaps(c *inventory.Cluster, from string) []kube.ConfigMapEdit {
 	kubeconfig := func(content []byte) ([]byte, error) {
 		return Kubeconfig(content, c.Spec.Endpoint.Address(), func(server string) bool { return server == from })
 	}
 	documents := func(content []byte) ([]byte, error) { return Documents(c, content) }
-	return []update.ConfigMap{
-		{Namespace: metav1.NamespacePublic, Name: "cluster-info", Optional: true, Edit: update.Key("kubeconfig", kubeconfig)},
-		{Namespace: metav1.NamespaceSystem, Name: kube.KubeProxy, Optional: true, Edit: update.Key("kubeconfig.conf", kubeconfig)},
-		{Namespace: metav1.NamespaceSystem, Name: layout.KubeadmConfigMap, Optional: true, Edit: update.Key(layout.KubeadmConfigKey, documents)},
+	return []kube.ConfigMapEdit{
+		{Namespace: metav1.NamespacePublic, Name: "cluster-info", Optional: true, Edit: kube.EditKey("kubeconfig", kubeconfig)},
+		{Namespace: metav1.NamespaceSystem, Name: kube.KubeProxy, Optional: true, Edit: kube.EditKey("kubeconfig.conf", kubeconfig)},
+		{Namespace: metav1.NamespaceSystem, Name: layout.KubeadmConfigMap, Optional: true, Edit: kube.EditKey(layout.KubeadmConfigKey, documents)},
 	}
 }
 
@@ -59,19 +58,19 @@ func ConfigMaps(s *session.Session, from string) phase.Phase {
 			return len(changes) == 0, err
 		},
 		Do: s.WithAPI(func(ctx context.Context, client *kube.Client) error {
-			return update.ConfigMaps(ctx, client, configMaps(s.Cluster, from)...)
+			return kube.EditConfigMaps(ctx, client, configMaps(s.Cluster, from)...)
 		}),
 	}
 }
 
 // KubeadmConfig gives p the Done and the Do that edit the stored ClusterConfiguration.
 func KubeadmConfig(s *session.Session, p phase.Phase, edit func([]byte) ([]byte, error)) phase.Phase {
-	m := update.ConfigMap{Namespace: metav1.NamespaceSystem, Name: layout.KubeadmConfigMap, Edit: update.Key(layout.KubeadmConfigKey, edit)}
+	m := kube.ConfigMapEdit{Namespace: metav1.NamespaceSystem, Name: layout.KubeadmConfigMap, Edit: kube.EditKey(layout.KubeadmConfigKey, edit)}
 	p.Done = session.FromAPI(s, func(ctx context.Context, client *kube.Client) (bool, error) {
 		cm, err := m.Pending(ctx, client)
 		return cm == nil, err
 	})
-	p.Do = s.WithAPI(func(ctx context.Context, client *kube.Client) error { return update.ConfigMaps(ctx, client, m) })
+	p.Do = s.WithAPI(func(ctx context.Context, client *kube.Client) error { return kube.EditConfigMaps(ctx, client, m) })
 	return p
 }
 
@@ -105,7 +104,7 @@ func Data(s *session.Session, has string) phase.Phase {
 			}
 			phase.Tell(ctx, has+from+". kubeadm's ConfigMaps, kube-proxy and the pod network get "+to+"; check your own workloads for the old address")
 			all := configMaps(c, from)
-			if err := update.ConfigMaps(ctx, client, all[:len(all)-1]...); err != nil {
+			if err := kube.EditConfigMaps(ctx, client, all[:len(all)-1]...); err != nil {
 				return err
 			}
 			if err := client.RestartDaemons(ctx, metav1.NamespaceSystem, kube.KubeProxy); err != nil && !apierrors.IsNotFound(err) {
@@ -116,7 +115,7 @@ func Data(s *session.Session, has string) phase.Phase {
 					return err
 				}
 			}
-			return update.ConfigMaps(ctx, client, all...)
+			return kube.EditConfigMaps(ctx, client, all...)
 		}),
 		Explain: phase.Explains(phase.Change{Kind: phase.ChangeObject, Name: "kubeadm's ConfigMaps, kube-proxy and the pod network", Text: "for the endpoint " + to}),
 	}

@@ -11,7 +11,7 @@ import (
 	"github.com/ha-install/ha-install/provision/backup"
 	"github.com/ha-install/ha-install/provision/backup/changelog"
 	"github.com/ha-install/ha-install/provision/etcd/quorum"
-	"github.com/ha-install/ha-install/provision/machine/system/hostio"
+	"github.com/ha-install/ha-install/provision/machine/system"
 	"github.com/ha-install/ha-install/provision/remote/host"
 	"github.com/ha-install/ha-install/provision/run/session"
 	"github.com/ha-install/ha-install/provision/run/state"
@@ -116,7 +116,7 @@ type testimony struct {
 func ReadLineage(ctx context.Context, s *session.Session, c *inventory.Cluster, seen map[string]state.Master, v quorum.Verdict) Lineage {
 	ours := slices.DeleteFunc(c.ControlPlanes(), func(ih inventory.Host) bool { return seen[ih.Name].Marker.Cluster != c.Metadata.Name })
 	recorders, _ := session.Gather(ctx, s, ours, func(ctx context.Context, _ inventory.Host, h host.Host) (st changelog.State, _ error) {
-		data, err := hostio.ReadOptional(ctx, h, templates.LogStatePath)
+		data, err := system.ReadOptional(ctx, h, templates.LogStatePath)
 		if len(data) == 0 {
 			return st, err
 		}

@@ -6,7 +6,7 @@ import (
 
 	"github.com/ha-install/ha-install/inventory"
 	"github.com/ha-install/ha-install/provision/etcd"
-	"github.com/ha-install/ha-install/provision/machine/system/hostio"
+	"github.com/ha-install/ha-install/provision/machine/system"
 	"github.com/ha-install/ha-install/provision/remote/host"
 	"github.com/ha-install/ha-install/provision/run/session"
 	"github.com/ha-install/ha-install/templates"
@@ -29,7 +29,7 @@ func Look(ctx context.Context, s *session.Session) (seen Seen) {
 	}
 	masters := s.Cluster.ControlPlanes()
 	configs, _ := session.Gather(ctx, s, masters, func(ctx context.Context, _ inventory.Host, h host.Host) (c templates.BackupConfig, _ error) {
-		data, err := hostio.ReadOptional(ctx, h, templates.BackupConfigPath)
+		data, err := system.ReadOptional(ctx, h, templates.BackupConfigPath)
 		if data == nil {
 			return c, err
 		}

@@ -15,7 +15,7 @@ import (
 	"github.com/ha-install/ha-install/provision/check/gate"
 	"github.com/ha-install/ha-install/provision/etcd/quorum"
 	"github.com/ha-install/ha-install/provision/machine/layout"
-	"github.com/ha-install/ha-install/provision/machine/system/hostio"
+	"github.com/ha-install/ha-install/provision/machine/system"
 	"github.com/ha-install/ha-install/provision/remote/host"
 	"github.com/ha-install/ha-install/provision/run/inputs"
 	"github.com/ha-install/ha-install/provision/run/session"
@@ -24,7 +24,6 @@ import (
 	"github.com/ha-install/ha-install/provision/step/node"
 	"github.com/ha-install/ha-install/provision/step/rejoin"
 	"github.com/ha-install/ha-install/provision/step/snapshot"
-	"github.com/ha-install/ha-install/provision/step/snapshot/keep"
 	"github.com/ha-install/ha-install/templates"
 	"github.com/ha-install/ha-install/templates/kubeadm"
 )
@@ -124,13 +123,13 @@ func (a *adoption) ready() phase.Phase {
 }
 
 func (a *adoption) takeBackup() phase.Phase {
-	return keep.Backup(a.Session, a.backup, "adopt", func(context.Context) (bool, error) { return len(a.unmarked(inventory.RoleControlPlane)) == 0, nil })
+	return snapshot.KeepBackup(a.Session, a.backup, "adopt", func(context.Context) (bool, error) { return len(a.unmarked(inventory.RoleControlPlane)) == 0, nil })
 }
 
 func (a *adoption) copyKubernetesDir(ih inventory.Host) phase.Phase {
-	p := keep.KubernetesDir(a.On(ih.Name), copyDir)
+	p := snapshot.KeepKubernetesDir(a.On(ih.Name), copyDir)
 	p.Done = func(ctx context.Context) (bool, error) {
-		return hostio.Exists(ctx, a.On(ih.Name), copyDir+"/admin.conf")
+		return system.Exists(ctx, a.On(ih.Name), copyDir+"/admin.conf")
 	}
 	p.Explain = phase.Explains(phase.Change{Kind: phase.ChangeFile, Name: copyDir, New: true, Withheld: phase.WithheldSecret, Text: "a copy of " + templates.KubernetesDir})
 	return p

@@ -17,7 +17,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/ha-install/ha-install/inventory"
-	"github.com/ha-install/ha-install/provision/check/drift/handedit"
+	"github.com/ha-install/ha-install/provision/check/drift"
 	"github.com/ha-install/ha-install/provision/kube"
 	"github.com/ha-install/ha-install/provision/machine/kubehost"
 	"github.com/ha-install/ha-install/provision/machine/layout"
@@ -90,7 +90,7 @@ func (from Source) draft(ctx context.Context) (*inventory.Cluster, error) {
 	if err != nil {
 		return nil, err
 	}
-	flags := handedit.ParseFlags(api.Spec.Containers[0].Command)
+	flags := drift.ParseFlags(api.Spec.Containers[0].Command)
 	if port := strings.Join(flags["secure-port"], ""); port != "" && port != layout.APIPort {
 		return nil, refusal("the API server listens on port "+port, "ha-install expects "+layout.APIPort+" on every master", keepItsTool)
 	}
@@ -240,11 +240,11 @@ func takeOverConfigMaps(c *inventory.Cluster, found stored) error {
 
 // dropOwned removes what the inventory's validation would reject. The examination reports what is lost by that.
 func dropOwned(own *inventory.Kubeadm) {
-	for _, path := range handedit.Sections {
+	for _, path := range drift.Sections {
 		section := objectAt(own.ClusterConfiguration, path...)
 		args, _ := section["extraArgs"].([]any)
 		section["extraArgs"] = slices.DeleteFunc(args, func(arg any) bool {
-			return inventory.IsOwnedArg(strings.Join(path, "."), fmt.Sprint(handedit.Object(arg)["name"]))
+			return inventory.IsOwnedArg(strings.Join(path, "."), fmt.Sprint(drift.Object(arg)["name"]))
 		})
 	}
 	delete(own.KubeletConfiguration, "clusterDomain")
@@ -288,15 +288,15 @@ func (e *examination) takeOverFindings() {
 		objectAt(added, "apiServer")["certSANs"] = slices.Compact(names)
 	}
 	spec.Adopted.Patches = map[string]any{}
-	for component, path := range handedit.Sections {
-		if shared, same := sharedBy(e.masters(), func(f *foundHost) handedit.Edit { return f.edits[component] }); same {
+	for component, path := range drift.Sections {
+		if shared, same := sharedBy(e.masters(), func(f *foundHost) drift.Edit { return f.edits[component] }); same {
 			section := objectAt(added, path...)
 			section["extraArgs"], section["extraVolumes"], spec.Adopted.Patches[component] = shared.Args, shared.Volumes, shared.Patch
 		}
 	}
-	maps.DeleteFunc(spec.Adopted.Patches, func(_ string, patch any) bool { return len(handedit.Object(patch)) == 0 })
+	maps.DeleteFunc(spec.Adopted.Patches, func(_ string, patch any) bool { return len(drift.Object(patch)) == 0 })
 	dropEmpty(added)
-	spec.Kubeadm.ClusterConfiguration = fields.Merge(spec.Kubeadm.ClusterConfiguration, handedit.Object(added))
+	spec.Kubeadm.ClusterConfiguration = fields.Merge(spec.Kubeadm.ClusterConfiguration, drift.Object(added))
 	dropOwned(&spec.Kubeadm)
 }
 

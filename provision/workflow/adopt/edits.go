@@ -8,7 +8,7 @@ import (
 	corev1 "k8s.io/api/core/v1"
 
 	"github.com/ha-install/ha-install/inventory"
-	"github.com/ha-install/ha-install/provision/check/drift/handedit"
+	"github.com/ha-install/ha-install/provision/check/drift"
 	"github.com/ha-install/ha-install/templates/kubeadm"
 )
 
@@ -27,7 +27,7 @@ done
 `
 
 // findEdits compares a master's static pods with the inventory's.
-func findEdits(ctx context.Context, c *inventory.Cluster, f *foundHost) (map[string]handedit.Edit, error) {
+func findEdits(ctx context.Context, c *inventory.Cluster, f *foundHost) (map[string]drift.Edit, error) {
 	documents, env, err := documentsWithoutEnv(c, f.Host)
 	if err != nil {
 		return nil, err
@@ -36,19 +36,19 @@ func findEdits(ctx context.Context, c *inventory.Cluster, f *foundHost) (map[str
 	if err != nil {
 		return nil, err
 	}
-	pods, err := handedit.Pods(out)
+	pods, err := drift.Pods(out)
 	if err != nil {
 		return nil, err
 	}
-	edits := map[string]handedit.Edit{}
+	edits := map[string]drift.Edit{}
 	for _, wanted := range pods {
 		component := wanted.Name
 		wanted.Spec.Containers[0].Env = append(wanted.Spec.Containers[0].Env, env[component]...)
-		if wanted, err = handedit.Patched(wanted, c.Spec.Adopted.Patches[component]); err != nil {
+		if wanted, err = drift.Patched(wanted, c.Spec.Adopted.Patches[component]); err != nil {
 			return nil, fmt.Errorf("spec.adopted.patches.%s: %w", component, err)
 		}
 		if is, there := f.pods[component]; there {
-			if edits[component], err = handedit.Compare(wanted, is); err != nil {
+			if edits[component], err = drift.Compare(wanted, is); err != nil {
 				return nil, err
 			}
 		}
@@ -60,9 +60,9 @@ func findEdits(ctx context.Context, c *inventory.Cluster, f *foundHost) (map[str
 func documentsWithoutEnv(c *inventory.Cluster, ih inventory.Host) ([]byte, map[string][]corev1.EnvVar, error) {
 	plain := *c
 	plain.Spec.Adopted = &inventory.Adoption{}
-	plain.Spec.Kubeadm.ClusterConfiguration = handedit.Object(c.Spec.Kubeadm.ClusterConfiguration)
+	plain.Spec.Kubeadm.ClusterConfiguration = drift.Object(c.Spec.Kubeadm.ClusterConfiguration)
 	env := map[string][]corev1.EnvVar{}
-	for component, path := range handedit.Sections {
+	for component, path := range drift.Sections {
 		section := objectAt(plain.Spec.Kubeadm.ClusterConfiguration, path...)
 		var own []corev1.EnvVar
 		convert(section["extraEnvs"], &own)

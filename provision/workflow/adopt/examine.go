@@ -15,11 +15,11 @@ import (
 	"sigs.k8s.io/yaml"
 
 	"github.com/ha-install/ha-install/inventory"
-	"github.com/ha-install/ha-install/provision/check/drift/handedit"
+	"github.com/ha-install/ha-install/provision/check/drift"
 	"github.com/ha-install/ha-install/provision/kube"
 	"github.com/ha-install/ha-install/provision/machine/kubehost"
 	"github.com/ha-install/ha-install/provision/machine/layout"
-	"github.com/ha-install/ha-install/provision/machine/system/hostio"
+	"github.com/ha-install/ha-install/provision/machine/system"
 	"github.com/ha-install/ha-install/provision/remote/host"
 	"github.com/ha-install/ha-install/provision/run/session"
 	"github.com/ha-install/ha-install/provision/step/node"
@@ -84,9 +84,9 @@ type foundHost struct {
 	// The rest is set on masters only.
 	secrets    *node.Secrets
 	secretsErr error
-	sans       []string                 // of the API server's certificate
-	pods       map[string]corev1.Pod    // by component
-	edits      map[string]handedit.Edit // by component: how the pod differs from the inventory's
+	sans       []string              // of the API server's certificate
+	pods       map[string]corev1.Pod // by component
+	edits      map[string]drift.Edit // by component: how the pod differs from the inventory's
 	editsErr   error
 }
 
@@ -149,7 +149,7 @@ func (f *foundHost) read(ctx context.Context, c *inventory.Cluster, h host.Host)
 func (f *foundHost) said(key string) string { return strings.Join(f.says[key], " ") }
 
 func readSANs(ctx context.Context, h host.Reader) ([]string, error) {
-	serving, err := hostio.ReadCertificate(ctx, h, kubehost.PKIDir+"/apiserver.crt")
+	serving, err := system.ReadCertificate(ctx, h, kubehost.PKIDir+"/apiserver.crt")
 	if err != nil {
 		return nil, err
 	}

@@ -14,7 +14,7 @@ import (
 	"github.com/ha-install/ha-install/inventory"
 	"github.com/ha-install/ha-install/provision/base/failure"
 	"github.com/ha-install/ha-install/provision/base/phase"
-	"github.com/ha-install/ha-install/provision/check/drift/handedit"
+	"github.com/ha-install/ha-install/provision/check/drift"
 	"github.com/ha-install/ha-install/provision/kube"
 	"github.com/ha-install/ha-install/provision/run/state"
 	"github.com/ha-install/ha-install/provision/step/controlplane"
@@ -123,7 +123,7 @@ func (e *examination) configRefusals() (all []error) {
 			all = append(all, fmt.Errorf("ConfigMap %s: %w", m.name, err))
 		}
 		// The manifests and certificates show these, and count for more.
-		paths := slices.DeleteFunc(handedit.FieldPaths("", lacking), func(p string) bool {
+		paths := slices.DeleteFunc(drift.FieldPaths("", lacking), func(p string) bool {
 			return m.group == "" && (strings.Contains(p, ".extra") || p == "apiServer.certSANs")
 		})
 		if len(paths) > 0 {
@@ -174,7 +174,7 @@ func (e *examination) hostRefusals(f *foundHost) (all []failure.ConflictError) {
 		refuse("the kubelet's unit has its own arguments: "+f.said("start"), wouldBeLost, "move them to KUBELET_EXTRA_ARGS in /etc/default/kubelet")
 	}
 	if lacking, err := kubeadm.Lacking(c, kubeadm.KubeletGroup, f.kubeletConfig); err != nil || len(lacking) > 0 {
-		refuse("the kubelet's config.yaml has settings that the inventory lacks: "+strings.Join(handedit.FieldPaths("", lacking), ", ")+errorText(err), wouldBeLost,
+		refuse("the kubelet's config.yaml has settings that the inventory lacks: "+strings.Join(drift.FieldPaths("", lacking), ", ")+errorText(err), wouldBeLost,
 			"copy them to spec.kubeadm.kubeletConfiguration, for all nodes; or to flags in /etc/default/kubelet")
 	}
 	if f.Role == inventory.RoleControlPlane {
@@ -227,7 +227,7 @@ func masterRefusals(c *inventory.Cluster, f *foundHost) (all []failure.ConflictE
 
 // kubeletArgs returns the flags in kubeadm-flags.env that kubeadm would not write again by itself.
 func (f *foundHost) kubeletArgs() (args []inventory.Arg) {
-	flags := handedit.ParseFlags(strings.Fields(f.said("flags")))
+	flags := drift.ParseFlags(strings.Fields(f.said("flags")))
 	for _, name := range slices.Sorted(maps.Keys(flags)) {
 		for _, value := range flags[name] {
 			own := slices.Contains([]string{"container-runtime-endpoint", "hostname-override", "pod-infra-container-image", "register-with-taints"}, name)

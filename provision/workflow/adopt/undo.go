@@ -11,7 +11,6 @@ import (
 	"github.com/ha-install/ha-install/inventory"
 	"github.com/ha-install/ha-install/provision/base/failure"
 	"github.com/ha-install/ha-install/provision/base/phase"
-	"github.com/ha-install/ha-install/provision/base/phase/steps"
 	"github.com/ha-install/ha-install/provision/machine/hostfiles"
 	"github.com/ha-install/ha-install/provision/machine/layout"
 	"github.com/ha-install/ha-install/provision/machine/system"
@@ -72,7 +71,7 @@ func requireUnchanged(ctx context.Context, s *session.Session) error {
 
 func release(s *session.Session, ih inventory.Host) phase.Phase {
 	h := s.On(ih.Name)
-	return steps.Over(phase.Phase{Name: "release", Host: ih.Name}, steps.Items[string]{
+	return phase.Over(phase.Phase{Name: "release", Host: ih.Name}, phase.Items[string]{
 		Due: func(ctx context.Context) ([]string, error) {
 			missing, err := hostfiles.Missing(ctx, h, written)
 			return slices.DeleteFunc(slices.Clone(written), func(p string) bool { return slices.Contains(missing, p) }), err

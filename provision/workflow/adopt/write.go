@@ -9,7 +9,7 @@ import (
 	"sigs.k8s.io/yaml"
 
 	"github.com/ha-install/ha-install/inventory"
-	"github.com/ha-install/ha-install/provision/check/drift/handedit"
+	"github.com/ha-install/ha-install/provision/check/drift"
 )
 
 // write renders the fields that Describe fills, in the order in which people read them.
@@ -51,7 +51,7 @@ func write(c *inventory.Cluster) ([]byte, error) {
 			field("      ", "kubeletArgs", ih.KubeletArgs)
 		}
 	}
-	network := handedit.Object(spec.Network)
+	network := drift.Object(spec.Network)
 	delete(network, "cni")
 	field("  ", "network", network)
 	field("  ", "kubeadm", spec.Kubeadm)

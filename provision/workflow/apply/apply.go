@@ -17,7 +17,6 @@ import (
 	"github.com/ha-install/ha-install/provision/step/cordon"
 	"github.com/ha-install/ha-install/provision/step/decay"
 	"github.com/ha-install/ha-install/provision/step/node"
-	"github.com/ha-install/ha-install/provision/step/node/kubeletcert"
 	"github.com/ha-install/ha-install/provision/step/podnetwork"
 	"github.com/ha-install/ha-install/provision/step/rejoin"
 	"github.com/ha-install/ha-install/provision/workflow/timers"
@@ -233,7 +232,7 @@ func workers(k *node.Kit, hooks Hooks) []phase.Stage {
 	}, labels(k, hooks.workloads), repairNetwork(k), podnetwork.AwaitPlugin(k.Session), repairDecay(k, hooks.decayed), []phase.Stage{
 		phase.One(node.DeleteLeftoverTokens(k.Session)),
 		phase.One(verifyAndReportUnlisted(k)),
-		kubeletcert.Stage(k, kubeletcert.NotAdopted(k), kubeletcert.Rule{SelfSigned: true}), // after verify: every kubelet has started
+		node.ServingCertStage(k, node.NotAdopted(k), node.ServingCertRule{SelfSigned: true}), // after verify: every kubelet has started
 	})
 }
 

@@ -14,7 +14,6 @@ import (
 	"github.com/ha-install/ha-install/provision/machine/hostfiles"
 	"github.com/ha-install/ha-install/provision/machine/layout"
 	"github.com/ha-install/ha-install/provision/machine/system"
-	"github.com/ha-install/ha-install/provision/machine/system/hostio"
 	"github.com/ha-install/ha-install/provision/remote/host"
 	"github.com/ha-install/ha-install/provision/step/node"
 	"github.com/ha-install/ha-install/templates"
@@ -139,7 +138,7 @@ func (r authenticationReload) undo(ctx context.Context) error {
 }
 
 func copyIfExists(ctx context.Context, h host.Host, from, to string) (bool, error) {
-	content, err := hostio.ReadOptional(ctx, h, from)
+	content, err := system.ReadOptional(ctx, h, from)
 	if content == nil {
 		return false, err
 	}
@@ -150,7 +149,7 @@ func copyIfExists(ctx context.Context, h host.Host, from, to string) (bool, erro
 // awaitReload waits until the API server uses f. If it cannot verify that, it tells the user.
 func (r authenticationReload) awaitReload(ctx context.Context, h host.Reader, f host.File) error {
 	name := r.node.Name
-	manifest, err := hostio.ReadOptional(ctx, h, layout.APIServerManifest)
+	manifest, err := system.ReadOptional(ctx, h, layout.APIServerManifest)
 	if manifest == nil {
 		return err
 	}

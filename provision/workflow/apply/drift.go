@@ -12,14 +12,12 @@ import (
 	"github.com/ha-install/ha-install/inventory"
 	"github.com/ha-install/ha-install/provision/base/phase"
 	"github.com/ha-install/ha-install/provision/check/drift"
-	"github.com/ha-install/ha-install/provision/check/drift/handedit"
 	"github.com/ha-install/ha-install/provision/machine/hostfiles"
 	"github.com/ha-install/ha-install/provision/machine/kubeletflags"
 	"github.com/ha-install/ha-install/provision/machine/layout"
 	"github.com/ha-install/ha-install/provision/machine/staticpod"
 	"github.com/ha-install/ha-install/provision/remote/host"
 	"github.com/ha-install/ha-install/provision/run/session"
-	"github.com/ha-install/ha-install/provision/run/session/fetch"
 	"github.com/ha-install/ha-install/provision/step/node"
 	"github.com/ha-install/ha-install/templates"
 )
@@ -70,7 +68,7 @@ func droppedFields(ctx context.Context, k *node.Kit) (all []string, err error) {
 		{node.KubeletConfigMap, "kubeletConfiguration", own.KubeletConfiguration},
 		{node.KubeProxyConfigMap, "kubeProxyConfiguration", own.KubeProxyConfiguration},
 	} {
-		cm, err := fetch.ConfigMap(ctx, k.Session, m.ConfigMap)
+		cm, err := session.FetchConfigMap(ctx, k.Session, m.ConfigMap)
 		if apierrors.IsNotFound(err) { // a cluster may do without kube-proxy
 			continue
 		}
@@ -136,7 +134,7 @@ func outdatedKubelets(ctx context.Context, k *node.Kit) (all []string, err error
 // editsOnNodes has a line for each set of nodes with the same edits.
 func editsOnNodes(ctx context.Context, k *node.Kit) ([]string, error) {
 	running, _ := k.SplitByInService(k.Connected(k.Remaining(k.Cluster.Nodes())))
-	configs := handedit.Configs{Cluster: k.Cluster}
+	configs := drift.Configs{Cluster: k.Cluster}
 	edits, err := session.Gather(ctx, k.Session, running, func(ctx context.Context, ih inventory.Host, h host.Host) (string, error) {
 		found, err := configs.OnNode(ctx, h, ih)
 		var texts []string

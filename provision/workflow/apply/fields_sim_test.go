@@ -19,7 +19,7 @@ import (
 	"github.com/ha-install/ha-install/inventory"
 	"github.com/ha-install/ha-install/inventory/hostlist"
 	"github.com/ha-install/ha-install/provision/base/phase"
-	"github.com/ha-install/ha-install/provision/check/drift/handedit"
+	"github.com/ha-install/ha-install/provision/check/drift"
 	"github.com/ha-install/ha-install/provision/etcd/quorum"
 	"github.com/ha-install/ha-install/provision/machine/staticpod"
 	"github.com/ha-install/ha-install/provision/report/status"
@@ -183,11 +183,11 @@ func patchManifests(t *testing.T, w *sim.World, c *inventory.Cluster) {
 	for _, ih := range c.ControlPlanes() {
 		for component, patch := range c.Spec.Adopted.Patches {
 			h, path := w.Host(ih.Name), staticpod.Path(component)
-			pods, err := handedit.Pods(h.Files[path].Content)
+			pods, err := drift.Pods(h.Files[path].Content)
 			if err != nil {
 				t.Fatal(err)
 			}
-			pod, err := handedit.Patched(pods[0], patch)
+			pod, err := drift.Patched(pods[0], patch)
 			text, unwritten := yaml.Marshal(pod)
 			if err := cmp.Or(err, unwritten); err != nil {
 				t.Fatal(err)

@@ -27,7 +27,6 @@ import (
 	"github.com/ha-install/ha-install/provision/remote/host"
 	"github.com/ha-install/ha-install/provision/step/controlplane"
 	"github.com/ha-install/ha-install/provision/step/node"
-	"github.com/ha-install/ha-install/provision/step/node/kubeletcert"
 	"github.com/ha-install/ha-install/provision/step/podnetwork"
 )
 
@@ -69,7 +68,7 @@ func deleteOwnPods(ctx context.Context, k *node.Kit, client *kube.Client, ih inv
 // filesOfCurrentCA returns the worker's replacements. ca.crt comes last, so that it never
 // vouches for files that are not in place.
 func filesOfCurrentCA(ctx context.Context, ca *pki.CASet, ih inventory.Host, h host.Reader) ([]host.File, error) {
-	cert, key, err := ca.ClientCertificate(time.Now(), "system:node:"+ih.Name, []string{"system:nodes"}, kubeletcert.Lifetime)
+	cert, key, err := ca.ClientCertificate(time.Now(), "system:node:"+ih.Name, []string{"system:nodes"}, node.ServingCertLifetime)
 	if err != nil {
 		return nil, err
 	}
@@ -124,7 +123,7 @@ func servingOfCurrentCA(ctx context.Context, ca *pki.CASet, ih inventory.Host, h
 		if !strings.HasPrefix(chain[0].Subject.CommonName, "system:node:") { // self-signed, or the user's own
 			continue
 		}
-		signed, err := ca.NodeCertificateFor(time.Now(), ih.Name, ih.IPs(), chain[0].PublicKey, kubeletcert.Lifetime)
+		signed, err := ca.NodeCertificateFor(time.Now(), ih.Name, ih.IPs(), chain[0].PublicKey, node.ServingCertLifetime)
 		if err != nil {
 			return nil, err
 		}

@@ -4,7 +4,7 @@ import (
 	"context"
 
 	"github.com/ha-install/ha-install/inventory"
-	"github.com/ha-install/ha-install/provision/check/drift/handedit"
+	"github.com/ha-install/ha-install/provision/check/drift"
 	"github.com/ha-install/ha-install/provision/machine/certs"
 	"github.com/ha-install/ha-install/provision/machine/declared"
 	"github.com/ha-install/ha-install/provision/machine/hostfiles"
@@ -47,7 +47,7 @@ func asks(ctx context.Context, k *node.Kit, ih inventory.Host, q *look.Questions
 	_, _ = declared.ReadLive(ctx, q, k.Cluster)
 	_, _ = hostfiles.OursBut(ctx, q, templates.EgressPatterns(), nil)
 	q.Files = append(q.Files, kubeletflags.File, kubeletflags.PendingFile, node.ClusterCAFile, certs.KubeletServer)
-	handedit.Note(q, ih)
+	drift.NoteEdits(q, ih)
 	if ih.Role == inventory.RoleControlPlane {
 		_, _ = staticpod.Read(ctx, q, ih)
 		_, _ = q.Query(ctx, "sh", "-c", controlplane.EtcdCommandScript)

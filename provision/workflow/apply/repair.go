@@ -13,7 +13,6 @@ import (
 	"github.com/ha-install/ha-install/provision/base/phase"
 	"github.com/ha-install/ha-install/provision/remote/host"
 	"github.com/ha-install/ha-install/provision/run/session"
-	"github.com/ha-install/ha-install/provision/run/session/fetch"
 	"github.com/ha-install/ha-install/provision/step/node"
 	"github.com/ha-install/ha-install/provision/step/podnetwork"
 	"github.com/ha-install/ha-install/templates/timing"
@@ -46,7 +45,7 @@ func readNodes(ctx context.Context, k *node.Kit, hosts []inventory.Host) (map[st
 	nodes := map[string]*corev1.Node{}
 	var listing errgroup.Group
 	listing.Go(func() error {
-		all, err := fetch.Nodes(ctx, k.Session)
+		all, err := session.FetchNodes(ctx, k.Session)
 		for i := range all {
 			nodes[all[i].Name] = &all[i]
 		}

@@ -9,7 +9,7 @@ import (
 	"github.com/ha-install/ha-install/inventory"
 	"github.com/ha-install/ha-install/provision/base/phase"
 	"github.com/ha-install/ha-install/provision/kube"
-	"github.com/ha-install/ha-install/provision/run/session/fetch"
+	"github.com/ha-install/ha-install/provision/run/session"
 	"github.com/ha-install/ha-install/provision/step/cordon"
 	"github.com/ha-install/ha-install/provision/step/node"
 )
@@ -33,7 +33,7 @@ func labels(k *node.Kit, patience cordon.Patience) []phase.Stage {
 			Timeout: cordon.DefaultDrainTimeout, Only: func(p corev1.Pod) bool { return change.Deletes(p) },
 		}}
 		read := func(ctx context.Context) (node.Relabeling, error) {
-			n, err := fetch.Node(ctx, k.Session, ih.Name)
+			n, err := session.FetchNode(ctx, k.Session, ih.Name)
 			if err != nil {
 				return node.Relabeling{}, err
 			}

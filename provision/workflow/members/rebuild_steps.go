@@ -14,7 +14,6 @@ import (
 
 	"github.com/ha-install/ha-install/inventory"
 	"github.com/ha-install/ha-install/provision/base/phase"
-	"github.com/ha-install/ha-install/provision/base/phase/steps"
 	"github.com/ha-install/ha-install/provision/check/gate"
 	"github.com/ha-install/ha-install/provision/kube"
 	"github.com/ha-install/ha-install/provision/kube/netplugin"
@@ -22,7 +21,7 @@ import (
 	"github.com/ha-install/ha-install/provision/machine/kubehost"
 	"github.com/ha-install/ha-install/provision/machine/staticpod"
 	"github.com/ha-install/ha-install/provision/machine/system"
-	"github.com/ha-install/ha-install/provision/run/session/fetch"
+	"github.com/ha-install/ha-install/provision/run/session"
 	"github.com/ha-install/ha-install/provision/software/bundle"
 	"github.com/ha-install/ha-install/provision/step/balancer"
 	"github.com/ha-install/ha-install/provision/step/controlplane"
@@ -69,7 +68,7 @@ func (r *rebuild) probe(ctx context.Context) error {
 	}
 	asking, cancel := timing.WithTimeout(ctx, answersWithin, timing.SurveyTrips)
 	defer cancel()
-	n, err := fetch.Node(asking, r.Session, r.ih.Name)
+	n, err := session.FetchNode(asking, r.Session, r.ih.Name)
 	switch {
 	case err == nil:
 		ready := kube.NodeState(n) == "Ready" || kube.LacksNetwork(n)
@@ -103,7 +102,7 @@ func (r *rebuild) phases() []phase.Phase {
 }
 
 func afterReset(p phase.Phase, state phase.State, kind, name, text string) phase.Phase {
-	p.After, p.Foresee = []string{resetPhase}, steps.Foresees(state, phase.Change{Kind: kind, Name: name, Text: text})
+	p.After, p.Foresee = []string{resetPhase}, phase.Foresees(state, phase.Change{Kind: kind, Name: name, Text: text})
 	return p
 }
 

@@ -14,7 +14,6 @@ import (
 	"github.com/ha-install/ha-install/provision/kube"
 	"github.com/ha-install/ha-install/provision/machine/layout"
 	"github.com/ha-install/ha-install/provision/run/session"
-	"github.com/ha-install/ha-install/provision/run/session/fetch"
 	"github.com/ha-install/ha-install/provision/step/balancer"
 	"github.com/ha-install/ha-install/provision/step/cordon"
 	"github.com/ha-install/ha-install/provision/step/hold"
@@ -74,7 +73,7 @@ func (r *removal) probeMembership(ctx context.Context) (err error) {
 			return err
 		}
 	}
-	r.node, err = fetch.HasNode(ctx, r.remaining.Session, r.Host)
+	r.node, err = session.HasNode(ctx, r.remaining.Session, r.Host)
 	return err
 }
 

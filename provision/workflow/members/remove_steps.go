@@ -13,13 +13,12 @@ import (
 	"github.com/ha-install/ha-install/provision/etcd/quorum"
 	"github.com/ha-install/ha-install/provision/machine/layout"
 	"github.com/ha-install/ha-install/provision/machine/system"
-	"github.com/ha-install/ha-install/provision/machine/system/hostio"
 	"github.com/ha-install/ha-install/provision/run/state"
 	"github.com/ha-install/ha-install/provision/step/balancer"
 	"github.com/ha-install/ha-install/provision/step/controlplane"
 	"github.com/ha-install/ha-install/provision/step/node"
 	"github.com/ha-install/ha-install/provision/step/rehearse"
-	"github.com/ha-install/ha-install/provision/step/snapshot/keep"
+	"github.com/ha-install/ha-install/provision/step/snapshot"
 	"github.com/ha-install/ha-install/templates/timing"
 )
 
@@ -97,7 +96,7 @@ func requireZonesMayFail(v quorum.Verdict, d quorum.Decision, zoneOf map[string]
 
 // snapshot takes a backup before the member is removed.
 func (r *removal) snapshot() phase.Phase {
-	return keep.Backup(r.current.Session, r.Backup, "remove "+r.Host, func(context.Context) (bool, error) { return r.member.ID == 0, nil })
+	return snapshot.KeepBackup(r.current.Session, r.Backup, "remove "+r.Host, func(context.Context) (bool, error) { return r.member.ID == 0, nil })
 }
 
 // canDrain reports whether the host's pods can be evicted. A stopped kubelet cannot terminate
@@ -205,7 +204,7 @@ func (r *removal) markRemoved() phase.Phase {
 				return err
 			}
 			note := state.Marker{Removed: fmt.Sprintf("from cluster %s, %s by %s", r.current.Cluster.Metadata.Name, time.Now().UTC().Format(time.RFC3339), r.current.Operation.Operator)}
-			if err := hostio.WriteJSON(ctx, h, layout.MarkerFile, 0o644, note); err != nil {
+			if err := system.WriteJSON(ctx, h, layout.MarkerFile, 0o644, note); err != nil {
 				return err
 			}
 			phase.Tell(ctx, stillListedWarning(r.Host))

@@ -17,7 +17,6 @@ import (
 	"github.com/ha-install/ha-install/provision/etcd/quorum"
 	"github.com/ha-install/ha-install/provision/machine/layout"
 	"github.com/ha-install/ha-install/provision/run/session"
-	"github.com/ha-install/ha-install/provision/run/session/fetch"
 	"github.com/ha-install/ha-install/provision/step/node"
 	"github.com/ha-install/ha-install/provision/step/rehearse"
 	"github.com/ha-install/ha-install/provision/step/spare"
@@ -143,7 +142,7 @@ func (r *replacement) probeLost(ctx context.Context) error {
 		if m, ok := v.Find(0, layout.PeerURL(l.known)); ok && m.Role != quorum.NoRole {
 			l.member = m
 		}
-		if l.node, err = fetch.HasNode(ctx, r.remaining.Session, l.Name); err != nil {
+		if l.node, err = session.HasNode(ctx, r.remaining.Session, l.Name); err != nil {
 			return err
 		}
 	}

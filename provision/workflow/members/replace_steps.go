@@ -17,7 +17,7 @@ import (
 	"github.com/ha-install/ha-install/provision/run/session"
 	"github.com/ha-install/ha-install/provision/step/balancer"
 	"github.com/ha-install/ha-install/provision/step/node"
-	"github.com/ha-install/ha-install/provision/step/snapshot/keep"
+	"github.com/ha-install/ha-install/provision/step/snapshot"
 	"github.com/ha-install/ha-install/provision/step/spare"
 	"github.com/ha-install/ha-install/templates/timing"
 )
@@ -62,7 +62,7 @@ func (r *replacement) nothingLeft() bool {
 
 // snapshot takes a backup before the first change.
 func (r *replacement) snapshot() phase.Phase {
-	return keep.Backup(r.remaining.Session, r.Backup, "replace "+strings.Join(inventory.HostNames(r.Lost), ","), r.membersRemoved)
+	return snapshot.KeepBackup(r.remaining.Session, r.Backup, "replace "+strings.Join(inventory.HostNames(r.Lost), ","), r.membersRemoved)
 }
 
 // recordStart records the replacement in the cluster.

@@ -13,7 +13,6 @@ import (
 	"github.com/ha-install/ha-install/provision/remote/host"
 	"github.com/ha-install/ha-install/provision/report/status"
 	"github.com/ha-install/ha-install/provision/run/session"
-	"github.com/ha-install/ha-install/provision/run/session/fetch"
 	"github.com/ha-install/ha-install/provision/step/controlplane"
 	"github.com/ha-install/ha-install/provision/step/rehearse"
 	"github.com/ha-install/ha-install/provision/step/spare"
@@ -56,7 +55,7 @@ func isSilent(ctx context.Context, s *session.Session, ih inventory.Host) (bool,
 	if active, err := system.UnitActive(ctx, s.On(ih.Name), "kubelet"); active || err != nil {
 		return false, err
 	}
-	n, err := fetch.Node(ctx, s, ih.Name)
+	n, err := session.FetchNode(ctx, s, ih.Name)
 	return err == nil && slices.ContainsFunc(n.Status.Conditions, func(c corev1.NodeCondition) bool {
 		return c.Type == corev1.NodeReady && c.Status == corev1.ConditionUnknown
 	}), err

@@ -21,7 +21,6 @@ import (
 	"github.com/ha-install/ha-install/provision/remote/host"
 	"github.com/ha-install/ha-install/provision/run/gatekeeper"
 	"github.com/ha-install/ha-install/provision/run/session"
-	"github.com/ha-install/ha-install/provision/run/session/fetch"
 	"github.com/ha-install/ha-install/provision/step/balancer"
 	"github.com/ha-install/ha-install/provision/step/cordon"
 	"github.com/ha-install/ha-install/provision/step/hold"
@@ -69,7 +68,7 @@ func (r *comeback) begin(ctx context.Context) error {
 		if len(marked) == 0 {
 			return r.refuseBare()
 		}
-		n, err := fetch.Node(ctx, r.Session, r.Host.Name) // without an API, there is nothing to do
+		n, err := session.FetchNode(ctx, r.Session, r.Host.Name) // without an API, there is nothing to do
 		r.cordoned = err == nil && n.Annotations[kube.CordonedBy] == gatekeeper.MaintenanceCordon
 		return nil
 	}
@@ -255,7 +254,7 @@ func (r *comeback) takePods(ctx context.Context) phase.Stage {
 		return phase.Stage{}
 	}
 	ready := r.Only(func(inventory.Host) bool { return true })
-	nodes, _ := fetch.Nodes(ctx, r.Session) // the check reports an API that does not answer
+	nodes, _ := session.FetchNodes(ctx, r.Session) // the check reports an API that does not answer
 	for _, n := range nodes {
 		isReady := func(c corev1.NodeCondition) bool {
 			return c.Type == corev1.NodeReady && c.Status == corev1.ConditionTrue

@@ -22,7 +22,7 @@ import (
 	"github.com/ha-install/ha-install/provision/machine/certs"
 	"github.com/ha-install/ha-install/provision/machine/kubehost"
 	"github.com/ha-install/ha-install/provision/machine/layout"
-	"github.com/ha-install/ha-install/provision/machine/system/hostio"
+	"github.com/ha-install/ha-install/provision/machine/system"
 	"github.com/ha-install/ha-install/provision/remote/host"
 	"github.com/ha-install/ha-install/provision/report/status"
 	"github.com/ha-install/ha-install/provision/run/applied"
@@ -33,7 +33,6 @@ import (
 	"github.com/ha-install/ha-install/provision/step/node"
 	"github.com/ha-install/ha-install/provision/step/rejoin"
 	"github.com/ha-install/ha-install/provision/step/snapshot"
-	"github.com/ha-install/ha-install/provision/step/snapshot/keep"
 	"github.com/ha-install/ha-install/templates/timing"
 )
 
@@ -116,7 +115,7 @@ func (c *wholeCluster) shutDown(ctx context.Context) (stages []phase.Stage, _ er
 	}
 	masters, resumes := c.Cluster.ControlPlanes(), c.Admission().Has(gatekeeper.Shutdown)
 	if !resumes {
-		stages = []phase.Stage{phase.Chain(c.ready(), keep.BackupOnMasters(c.Session, c.Backup, "shutdown", nil))}
+		stages = []phase.Stage{phase.Chain(c.ready(), snapshot.KeepBackupOnMasters(c.Session, c.Backup, "shutdown", nil))}
 	}
 	if _, err := c.AnyAPI(ctx); err == nil || !resumes { // else an earlier run has got past the pods
 		stages = append(stages, phase.Chain(c.recordShutdown(), c.drainer.CordonAll(), c.drainer.StopPodsWithVolumes()))
@@ -243,7 +242,7 @@ func (c *wholeCluster) powerOffWorker(ih inventory.Host) phase.Phase {
 
 // requireLink tells a host that is off from a link that is down, by a master that still answers.
 func (c *wholeCluster) requireLink(ctx context.Context) error {
-	answers, err := session.Gather(ctx, c.Session, c.Cluster.ControlPlanes(), hostio.Has(ImminentFile))
+	answers, err := session.Gather(ctx, c.Session, c.Cluster.ControlPlanes(), system.Has(ImminentFile))
 	if len(answers) == 0 {
 		return fmt.Errorf("it does not answer, but neither does any master: %w", err)
 	}

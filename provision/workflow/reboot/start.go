@@ -11,7 +11,6 @@ import (
 	"github.com/ha-install/ha-install/provision/base/phase"
 	"github.com/ha-install/ha-install/provision/check/gate"
 	"github.com/ha-install/ha-install/provision/machine/system"
-	"github.com/ha-install/ha-install/provision/machine/system/hostio"
 	"github.com/ha-install/ha-install/provision/remote/host"
 	"github.com/ha-install/ha-install/provision/run/gatekeeper"
 	"github.com/ha-install/ha-install/provision/run/session"
@@ -112,7 +111,7 @@ func (c *startup) recordStart() phase.Phase {
 		Done: func(context.Context) (bool, error) { return !c.Admission().Has(gatekeeper.Shutdown), nil },
 		Do: func(ctx context.Context) error {
 			return c.EachOrLeaveOut(ctx, c.Cluster.ControlPlanes(), func(ctx context.Context, _ inventory.Host, h host.Host) error {
-				written := hostio.WriteJSON(ctx, h, gatekeeper.StartedFile, 0o600, c.Admission().LastShutdown)
+				written := system.WriteJSON(ctx, h, gatekeeper.StartedFile, 0o600, c.Admission().LastShutdown)
 				return errors.Join(written, system.RunAll(ctx, h, []string{"rm", "-f", gatekeeper.ShutdownFile})) // a full disk allows that
 			})
 		},
@@ -151,7 +150,7 @@ func AwaitHosts(ctx context.Context, c *inventory.Cluster, baseDir string, dial 
 
 // hostsUp does not count a host that is about to power off.
 func hostsUp(ctx context.Context, s *session.Session, record *gatekeeper.Maintenance) (names []string) {
-	leaving, _ := session.Gather(ctx, s, s.Cluster.Spec.Hosts, hostio.Has(ImminentFile)) // the others are asked again
+	leaving, _ := session.Gather(ctx, s, s.Cluster.Spec.Hosts, system.Has(ImminentFile)) // the others are asked again
 	for _, ih := range s.Cluster.Spec.Hosts {
 		if leaves, answers := leaving[ih.Name]; answers && !leaves || errors.As(s.Down()[ih.Name], new(*host.HostKeyError)) {
 			names = append(names, ih.Name)

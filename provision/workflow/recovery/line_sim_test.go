@@ -16,7 +16,6 @@ import (
 	"github.com/ha-install/ha-install/provision/base/phase"
 	"github.com/ha-install/ha-install/provision/run/session"
 	"github.com/ha-install/ha-install/provision/step/snapshot"
-	"github.com/ha-install/ha-install/provision/step/snapshot/keep"
 	"github.com/ha-install/ha-install/provision/workflow/recovery"
 	"github.com/ha-install/ha-install/provision/workflow/restore"
 	"github.com/ha-install/ha-install/templates"
@@ -108,7 +107,7 @@ func (h *heavy) change(do func() error) session.Workflow {
 	return session.Workflow{Verb: "upgrade", Open: func(_ context.Context, s *session.Session) (session.Job, error) {
 		return session.Job{Stages: func() []phase.Stage {
 			change := phase.Phase{Name: "change", Do: func(context.Context) error { return do() }}
-			return []phase.Stage{phase.Chain(keep.Backup(s, h.backups, "a change", nil), change)}
+			return []phase.Stage{phase.Chain(snapshot.KeepBackup(s, h.backups, "a change", nil), change)}
 		}}, nil
 	}}
 }

@@ -13,7 +13,7 @@ import (
 	"github.com/ha-install/ha-install/provision/machine/layout"
 	"github.com/ha-install/ha-install/provision/remote/host"
 	"github.com/ha-install/ha-install/provision/report/status"
-	"github.com/ha-install/ha-install/provision/step/node/kubeletcert"
+	"github.com/ha-install/ha-install/provision/step/node"
 )
 
 // RenewKubeletScript installs a kubelet's new client certificate, keeps the old one and restarts the
@@ -81,9 +81,9 @@ func installKubeletCertificate(ctx context.Context, h host.Host, pair []byte, re
 }
 
 func (r *renewal) servingCertificates() phase.Stage {
-	rule := kubeletcert.Rule{Within: r.Within}
+	rule := node.ServingCertRule{Within: r.Within}
 	if r.All {
 		rule.Within = math.MaxInt64
 	}
-	return kubeletcert.Stage(r.Kit, r.Cluster.Nodes(), rule)
+	return node.ServingCertStage(r.Kit, r.Cluster.Nodes(), rule)
 }

@@ -17,7 +17,7 @@ import (
 	"github.com/ha-install/ha-install/provision/machine/layout"
 	"github.com/ha-install/ha-install/provision/step/balancer"
 	"github.com/ha-install/ha-install/provision/step/controlplane"
-	"github.com/ha-install/ha-install/provision/step/snapshot/keep"
+	"github.com/ha-install/ha-install/provision/step/snapshot"
 	"github.com/ha-install/ha-install/templates/kubeadm"
 	"github.com/ha-install/ha-install/templates/timing"
 )
@@ -57,7 +57,7 @@ const (
 
 // backUpFiles copies a master's keys and kubeconfigs before they are renewed.
 func (r *renewal) backUpFiles(ih inventory.Host) phase.Phase {
-	return keep.KubernetesDir(r.On(ih.Name), path.Join(layout.PreUpgradeRoot, "certs-"+r.hosts[ih.Name].serial))
+	return snapshot.KeepKubernetesDir(r.On(ih.Name), path.Join(layout.PreUpgradeRoot, "certs-"+r.hosts[ih.Name].serial))
 }
 
 // renewExpiredFiles renews the files of a master on which some have expired, and

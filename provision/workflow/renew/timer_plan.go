@@ -19,7 +19,7 @@ import (
 	"github.com/ha-install/ha-install/provision/report/status"
 	"github.com/ha-install/ha-install/provision/run/session"
 	"github.com/ha-install/ha-install/provision/run/state"
-	"github.com/ha-install/ha-install/provision/step/node/kubeletcert"
+	"github.com/ha-install/ha-install/provision/step/node"
 	"github.com/ha-install/ha-install/templates"
 )
 
@@ -44,7 +44,7 @@ func needOf(c certs.Certificate, lifetime time.Duration, now time.Time) (need, t
 	case c.File == certs.KubeletClient && left <= 0: // until then the kubelet renews it
 		return urgent, kubeletLifetime
 	case c.File == certs.KubeletServer:
-		lifetime = kubeletcert.Lifetime
+		lifetime = node.ServingCertLifetime
 	case c.Renewal == "":
 		return notNeeded, 0
 	}

@@ -10,7 +10,7 @@ import (
 	"github.com/ha-install/ha-install/inventory"
 	"github.com/ha-install/ha-install/provision/base/phase"
 	"github.com/ha-install/ha-install/provision/machine/layout"
-	"github.com/ha-install/ha-install/provision/machine/system/hostio"
+	"github.com/ha-install/ha-install/provision/machine/system"
 	"github.com/ha-install/ha-install/provision/remote/host"
 	"github.com/ha-install/ha-install/provision/step/node"
 )
@@ -52,7 +52,7 @@ func (r *clusterReset) resetMaster(ih inventory.Host) phase.Phase {
 func (r *clusterReset) markResetStarted(ctx context.Context, ih inventory.Host) error {
 	m := r.seen[ih.Name].Marker
 	m.TakenDown = r.note()
-	err := hostio.WriteJSON(ctx, r.On(ih.Name), layout.MarkerFile, 0o644, m)
+	err := system.WriteJSON(ctx, r.On(ih.Name), layout.MarkerFile, 0o644, m)
 	var full *host.NoSpaceError
 	if errors.As(err, &full) {
 		return nil // a full disk must not block the reset

@@ -6,7 +6,7 @@ import (
 
 	"github.com/ha-install/ha-install/provision/base/phase"
 	"github.com/ha-install/ha-install/provision/kube/unlisted"
-	"github.com/ha-install/ha-install/provision/run/session/fetch"
+	"github.com/ha-install/ha-install/provision/run/session"
 	"github.com/ha-install/ha-install/templates/timing"
 )
 
@@ -20,7 +20,7 @@ func (r *clusterReset) begin(ctx context.Context) error {
 	}
 	ctx, cancel := timing.WithTimeout(ctx, unlistedLimit, timing.SurveyTrips)
 	defer cancel()
-	nodes, _ := fetch.Nodes(ctx, r.Session) // they only lose a notice
+	nodes, _ := session.FetchNodes(ctx, r.Session) // they only lose a notice
 	r.unlisted = unlisted.Among(nodes, r.Cluster)
 	return nil
 }

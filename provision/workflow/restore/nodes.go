@@ -12,7 +12,6 @@ import (
 	"github.com/ha-install/ha-install/provision/kube"
 	"github.com/ha-install/ha-install/provision/kube/unlisted"
 	"github.com/ha-install/ha-install/provision/run/session"
-	"github.com/ha-install/ha-install/provision/run/session/fetch"
 	"github.com/ha-install/ha-install/provision/step/node"
 	"github.com/ha-install/ha-install/provision/step/podnetwork"
 	"github.com/ha-install/ha-install/provision/step/spare"
@@ -26,7 +25,7 @@ const unlistedLimit = 10 * time.Second
 func (r *InPlace) readUnlisted(ctx context.Context) (unlisted.Nodes, error) {
 	ctx, cancel := timing.WithTimeout(ctx, unlistedLimit, timing.SurveyTrips)
 	defer cancel()
-	nodes, err := fetch.Nodes(ctx, r.Session)
+	nodes, err := session.FetchNodes(ctx, r.Session)
 	return unlisted.Among(nodes, r.FullCluster), err
 }
 

@@ -26,7 +26,7 @@ import (
 	"github.com/ha-install/ha-install/provision/kube/dependents"
 	"github.com/ha-install/ha-install/provision/kube/objects"
 	"github.com/ha-install/ha-install/provision/machine/layout"
-	"github.com/ha-install/ha-install/provision/machine/system/hostio"
+	"github.com/ha-install/ha-install/provision/machine/system"
 	"github.com/ha-install/ha-install/provision/remote/host"
 	"github.com/ha-install/ha-install/provision/run/session"
 	"github.com/ha-install/ha-install/provision/run/state"
@@ -90,7 +90,7 @@ func markedMasters(ctx context.Context, s *session.Session) (*session.Session, e
 	if err := s.RequireMasters(); len(up) == 0 || errors.As(err, new(*host.HostKeyError)) {
 		return nil, err
 	}
-	names, _ := s.Where(ctx, up, hostio.Has(layout.MarkerFile)) // one that cannot say is of no use
+	names, _ := s.Where(ctx, up, system.Has(layout.MarkerFile)) // one that cannot say is of no use
 	if len(names) == 0 {
 		names = inventory.HostNames(up)
 	}

@@ -18,7 +18,6 @@ import (
 
 	"github.com/ha-install/ha-install/provision/base/parallel"
 	"github.com/ha-install/ha-install/provision/base/phase"
-	"github.com/ha-install/ha-install/provision/base/phase/steps"
 	"github.com/ha-install/ha-install/provision/kube/objects"
 	"github.com/ha-install/ha-install/templates/timing"
 )
@@ -39,10 +38,10 @@ func (r *objectRestore) edits(name, text string, candidates func(context.Context
 		}
 		return due, err
 	}
-	p := steps.Over(phase.Phase{Name: name}, steps.Items[objects.Object]{Due: due, Explain: func(o objects.Object) phase.Change {
+	p := phase.Over(phase.Phase{Name: name}, phase.Items[objects.Object]{Due: due, Explain: func(o objects.Object) phase.Change {
 		return phase.Change{Kind: phase.ChangeObject, Name: o.String(), Text: text}
 	}})
-	p.Do = steps.Doing(candidates, func(ctx context.Context, all []objects.Object) error {
+	p.Do = phase.Doing(candidates, func(ctx context.Context, all []objects.Object) error {
 		_, err := atOnce(ctx, all, func(ctx context.Context, o objects.Object) (struct{}, error) {
 			return struct{}{}, r.whileSettling(ctx, o.String(), func(ctx context.Context) error { return r.update(ctx, o, edit) })
 		})

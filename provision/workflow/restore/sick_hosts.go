@@ -14,10 +14,9 @@ import (
 	"github.com/ha-install/ha-install/inventory"
 	"github.com/ha-install/ha-install/provision/base/failure"
 	"github.com/ha-install/ha-install/provision/base/phase"
-	"github.com/ha-install/ha-install/provision/base/phase/steps"
 	"github.com/ha-install/ha-install/provision/check/gate"
 	"github.com/ha-install/ha-install/provision/kube"
-	"github.com/ha-install/ha-install/provision/run/session/fetch"
+	"github.com/ha-install/ha-install/provision/run/session"
 	"github.com/ha-install/ha-install/provision/run/state"
 	"github.com/ha-install/ha-install/provision/step/balancer"
 	"github.com/ha-install/ha-install/provision/step/node"
@@ -97,9 +96,9 @@ func (r *InPlace) restartKubelet(ih inventory.Host) phase.Phase {
 func (r *InPlace) markMissed() phase.Phase {
 	missed := func(name string) bool { return r.LeftOut()[name] != nil || slices.Contains(r.Skipped, name) }
 	workers := inventory.HostNames(r.FullCluster.Workers())
-	return steps.Over(phase.Phase{Name: "missed-restart"}, steps.Items[corev1.Node]{
+	return phase.Over(phase.Phase{Name: "missed-restart"}, phase.Items[corev1.Node]{
 		Due: func(ctx context.Context) ([]corev1.Node, error) {
-			nodes, err := fetch.Nodes(ctx, r.Session)
+			nodes, err := session.FetchNodes(ctx, r.Session)
 			return slices.DeleteFunc(slices.Clone(nodes), func(n corev1.Node) bool {
 				return !slices.Contains(workers, n.Name) || node.MissedRestore(&n) == missed(n.Name)
 			}), err

@@ -7,7 +7,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/ha-install/ha-install/provision/base/phase"
-	"github.com/ha-install/ha-install/provision/run/session/fetch"
+	"github.com/ha-install/ha-install/provision/run/session"
 )
 
 // advise tells the operator what only they can do. A plan says nothing.
@@ -49,7 +49,7 @@ func lastSteps(ctx context.Context, r *rotation) ([]string, error) {
 	if r.Cluster.Spec.PKI.Directory != "" {
 		lines = append(lines, "remove spec.pki.directory from the inventory: it names the old CAs")
 	}
-	nodes, err := fetch.Unlisted(ctx, r.Session) // only an interrupted finish goes on with such Nodes
+	nodes, err := session.FetchUnlisted(ctx, r.Session) // only an interrupted finish goes on with such Nodes
 	if len(nodes) > 0 {
 		lines = append(lines, "add these Nodes to the inventory, and run ha-install apply INVENTORY, which gives them the new CA: "+nodes.String())
 	}

@@ -8,13 +8,12 @@ import (
 
 	"github.com/ha-install/ha-install/provision/base/phase"
 	"github.com/ha-install/ha-install/provision/kube"
-	"github.com/ha-install/ha-install/provision/kube/update"
 )
 
 // forgetOldCAs edits the ConfigMaps that Kubernetes does not rid of an old CA by itself.
 // It runs after the last API server has restarted, which would add its CAs again.
 func (r *rotation) forgetOldCAs() phase.Phase {
-	stale := []update.ConfigMap{
+	stale := []kube.ConfigMapEdit{
 		// Aggregated API servers and the scheduler trust it. API servers only ever add to it.
 		{Namespace: metav1.NamespaceSystem, Name: "extension-apiserver-authentication", Optional: true, Edit: func(cm *corev1.ConfigMap) error {
 			for _, key := range []string{"client-ca-file", "requestheader-client-ca-file"} {
@@ -25,13 +24,13 @@ func (r *rotation) forgetOldCAs() phase.Phase {
 			return nil
 		}},
 		// kubeadm join, run by hand, finds the cluster's CA in it.
-		{Namespace: metav1.NamespacePublic, Name: "cluster-info", Optional: true, Edit: update.Key("kubeconfig", nodeFiles{cas: r.cas}.kubeconfig)},
+		{Namespace: metav1.NamespacePublic, Name: "cluster-info", Optional: true, Edit: kube.EditKey("kubeconfig", nodeFiles{cas: r.cas}.kubeconfig)},
 	}
 	var changes []phase.Change
 	for _, cm := range stale {
 		changes = append(changes, phase.Change{Kind: phase.ChangeObject, Name: cm.String(), Text: "without the old CAs"})
 	}
 	return phase.Phase{Name: "distrust", Explain: phase.Explains(changes...), Do: r.WithAPI(func(ctx context.Context, client *kube.Client) error {
-		return update.ConfigMaps(ctx, client, stale...)
+		return kube.EditConfigMaps(ctx, client, stale...)
 	})}
 }

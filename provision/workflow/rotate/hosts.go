@@ -11,13 +11,12 @@ import (
 	"github.com/ha-install/ha-install/provision/machine/certs"
 	"github.com/ha-install/ha-install/provision/machine/layout"
 	"github.com/ha-install/ha-install/provision/machine/system"
-	"github.com/ha-install/ha-install/provision/machine/system/hostio"
 	"github.com/ha-install/ha-install/provision/remote/host"
 	"github.com/ha-install/ha-install/provision/run/state"
 	"github.com/ha-install/ha-install/provision/step/controlplane"
 	"github.com/ha-install/ha-install/provision/step/node"
 	"github.com/ha-install/ha-install/provision/step/rejoin"
-	"github.com/ha-install/ha-install/provision/step/snapshot/keep"
+	"github.com/ha-install/ha-install/provision/step/snapshot"
 	"github.com/ha-install/ha-install/templates/timing"
 )
 
@@ -43,7 +42,7 @@ func (r *rotation) record(ih inventory.Host) phase.Phase {
 
 // keepOldFiles copies a master's keys and kubeconfigs before the first is replaced.
 func (r *rotation) keepOldFiles(ih inventory.Host) phase.Phase {
-	return keep.KubernetesDir(r.On(ih.Name), node.KeptBeforeRotation(r.Facts[ih.Name].Marker.CASHA256))
+	return snapshot.KeepKubernetesDir(r.On(ih.Name), node.KeptBeforeRotation(r.Facts[ih.Name].Marker.CASHA256))
 }
 
 func (r *rotation) installCAs(ih inventory.Host) phase.Phase {
@@ -58,7 +57,7 @@ func (r *rotation) mark(ih inventory.Host) phase.Phase {
 	return phase.Phase{
 		Name: "enrol", Host: ih.Name,
 		Done:    func(context.Context) (bool, error) { return marker == was || was.Cluster == "", nil },
-		Do:      func(ctx context.Context) error { return hostio.WriteJSON(ctx, h, layout.MarkerFile, 0o644, marker) },
+		Do:      func(ctx context.Context) error { return system.WriteJSON(ctx, h, layout.MarkerFile, 0o644, marker) },
 		Explain: phase.Explains(phase.Change{Kind: phase.ChangeFile, Name: layout.MarkerFile, Text: "names the new CA set, and the former one"}),
 	}
 }

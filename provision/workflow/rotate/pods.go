@@ -11,14 +11,13 @@ import (
 	"k8s.io/apimachinery/pkg/types"
 
 	"github.com/ha-install/ha-install/provision/base/phase"
-	"github.com/ha-install/ha-install/provision/check/gate/daemons"
+	"github.com/ha-install/ha-install/provision/check/gate"
 	"github.com/ha-install/ha-install/provision/kube"
 	"github.com/ha-install/ha-install/provision/kube/clusterdns"
 	"github.com/ha-install/ha-install/provision/kube/netplugin"
 	"github.com/ha-install/ha-install/provision/kube/netpolicy"
 	"github.com/ha-install/ha-install/provision/kube/pki"
 	"github.com/ha-install/ha-install/provision/run/session"
-	"github.com/ha-install/ha-install/provision/run/session/fetch"
 	"github.com/ha-install/ha-install/provision/step/podnetwork"
 	"github.com/ha-install/ha-install/templates/flannel"
 	"github.com/ha-install/ha-install/templates/timing"
@@ -63,7 +62,7 @@ func (r *rotation) oldPods(ctx context.Context, namespace string) (old []corev1.
 	if err != nil {
 		return nil, err
 	}
-	err = fetch.EachPodOf(ctx, r.Session, namespace, "", func(pod corev1.Pod) {
+	err = session.EachPodOf(ctx, r.Session, namespace, "", func(pod corev1.Pod) {
 		if predates(r.cas, pod, bundles) {
 			old = append(old, pod)
 		}
@@ -158,8 +157,8 @@ func (r *rotation) restartDaemons(namespace, name string) phase.Phase {
 		Do: r.WithAPI(func(ctx context.Context, client *kube.Client) error {
 			return client.RestartDaemons(ctx, namespace, name)
 		}),
-		Gate:        []phase.Check{daemons.RolledOut(r.Session, namespace, name)},
-		GateTimeout: daemons.Timeout(r.Session),
+		Gate:        []phase.Check{gate.RolledOut(r.Session, namespace, name)},
+		GateTimeout: gate.RolloutTimeout(r.Session),
 		Explain:     phase.Explains(phase.Change{Kind: phase.ChangeRestart, Name: "DaemonSet " + namespace + "/" + name, Text: "its pods load both CAs"}),
 	}
 }

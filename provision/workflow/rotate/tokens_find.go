@@ -16,11 +16,9 @@ import (
 	"github.com/ha-install/ha-install/inventory"
 	"github.com/ha-install/ha-install/provision/base/parallel"
 	"github.com/ha-install/ha-install/provision/kube"
-	"github.com/ha-install/ha-install/provision/kube/podlist"
 	"github.com/ha-install/ha-install/provision/machine/kubeletflags"
 	"github.com/ha-install/ha-install/provision/remote/host"
 	"github.com/ha-install/ha-install/provision/run/session"
-	"github.com/ha-install/ha-install/provision/run/session/fetch"
 )
 
 // TokenHeaders is an awk program. For each readable file among its arguments, it prints the file's
@@ -96,7 +94,7 @@ func (t *podTokens) judge(node string, files []tokenFile, headers, keyID string)
 // readPodTokens judges the tokens of all pods.
 func (r *keyRotation) readPodTokens(ctx context.Context) (podTokens, error) {
 	files := map[string][]tokenFile{}
-	err := fetch.EachPodOf(ctx, r.Session, metav1.NamespaceAll, podlist.Scheduled, func(pod corev1.Pod) {
+	err := session.EachPodOf(ctx, r.Session, metav1.NamespaceAll, kube.ScheduledPods, func(pod corev1.Pod) {
 		files[pod.Spec.NodeName] = append(files[pod.Spec.NodeName], tokenFiles(pod)...)
 	})
 	if err != nil {
@@ -112,7 +110,7 @@ const nodesAtOnce = 32
 func (r *keyRotation) rereadOldTokens(ctx context.Context, before podTokens) (podTokens, error) {
 	nodes := slices.Sorted(maps.Keys(before.old))
 	found, err := parallel.Try(nodesAtOnce, nodes, func(node string) (own []tokenFile, _ error) {
-		err := fetch.EachPodOf(ctx, r.Session, metav1.NamespaceAll, podlist.On(node), func(pod corev1.Pod) { own = append(own, tokenFiles(pod)...) })
+		err := session.EachPodOf(ctx, r.Session, metav1.NamespaceAll, kube.PodsOn(node), func(pod corev1.Pod) { own = append(own, tokenFiles(pod)...) })
 		return own, err
 	})
 	if err != nil {
@@ -151,7 +149,7 @@ func (r *keyRotation) readTokenFiles(ctx context.Context, files map[string][]tok
 // oldTokenSecrets names the Secrets with a token that works now, and needs an old key. Nothing renews those.
 func (r *keyRotation) oldTokenSecrets(ctx context.Context) (names []string, _ error) {
 	ofTokens := metav1.ListOptions{FieldSelector: "type=" + string(corev1.SecretTypeServiceAccountToken)}
-	secrets, err := fetch.Patiently(ctx, r.Session, "the list of tokens", func(ctx context.Context, client *kube.Client) (*corev1.SecretList, error) {
+	secrets, err := session.AskPatiently(ctx, r.Session, "the list of tokens", func(ctx context.Context, client *kube.Client) (*corev1.SecretList, error) {
 		return client.CoreV1().Secrets(metav1.NamespaceAll).List(ctx, ofTokens)
 	})
 	if err != nil {

@@ -7,12 +7,12 @@ import (
 	"github.com/ha-install/ha-install/inventory"
 	"github.com/ha-install/ha-install/provision/base/failure"
 	"github.com/ha-install/ha-install/provision/base/phase"
-	"github.com/ha-install/ha-install/provision/run/session/fetch"
+	"github.com/ha-install/ha-install/provision/run/session"
 )
 
 // requireNobodyLeftOut refuses while a Node would not get its new certificates.
 func (r *rotation) requireNobodyLeftOut(ctx context.Context) error {
-	nodes, err := fetch.Unlisted(ctx, r.Session)
+	nodes, err := session.FetchUnlisted(ctx, r.Session)
 	if err != nil {
 		return err
 	}

@@ -4,7 +4,7 @@ import (
 	"context"
 
 	"github.com/ha-install/ha-install/provision/backup"
-	"github.com/ha-install/ha-install/provision/machine/system/hostio"
+	"github.com/ha-install/ha-install/provision/machine/system"
 )
 
 // seal returns the recipients of all that this master encrypts: the cluster's identity, and those of the inventory.
@@ -13,6 +13,6 @@ func (t ScheduledRun) seal(ctx context.Context) (backup.Seal, error) {
 	if err != nil {
 		return seal, err
 	}
-	file, err := hostio.ReadOptional(ctx, t.master(), backup.IdentityPath)
+	file, err := system.ReadOptional(ctx, t.master(), backup.IdentityPath)
 	return seal.With(backup.ParseIdentity(file).Hide()), err
 }

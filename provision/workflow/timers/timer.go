@@ -8,7 +8,6 @@ import (
 
 	"github.com/ha-install/ha-install/inventory"
 	"github.com/ha-install/ha-install/provision/base/phase"
-	"github.com/ha-install/ha-install/provision/base/phase/steps"
 	"github.com/ha-install/ha-install/provision/machine/declared"
 	"github.com/ha-install/ha-install/provision/machine/hostfiles"
 	"github.com/ha-install/ha-install/provision/machine/system"
@@ -61,7 +60,7 @@ func (t timer) unitsActive(h host.Host) phase.Check {
 
 // sendProgram does the slow part of install ahead of it. The set's record shows reset that the program is there.
 func (t timer) sendProgram(k *node.Kit, ih inventory.Host) phase.Phase {
-	return node.Sharing(k, steps.Over(phase.Phase{Name: node.ProgramPhase, Host: ih.Name}, steps.Items[host.File]{
+	return node.Sharing(k, phase.Over(phase.Phase{Name: node.ProgramPhase, Host: ih.Name}, phase.Items[host.File]{
 		Due: func(ctx context.Context) ([]host.File, error) {
 			binary, err := t.program(ctx, k.Session, ih)
 			if err != nil {

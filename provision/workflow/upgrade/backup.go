@@ -8,14 +8,14 @@ import (
 	"github.com/ha-install/ha-install/inventory"
 	"github.com/ha-install/ha-install/provision/base/phase"
 	"github.com/ha-install/ha-install/provision/machine/layout"
-	"github.com/ha-install/ha-install/provision/machine/system/hostio"
-	"github.com/ha-install/ha-install/provision/step/snapshot/keep"
+	"github.com/ha-install/ha-install/provision/machine/system"
+	"github.com/ha-install/ha-install/provision/step/snapshot"
 )
 
 // backup saves a verified snapshot if any node needs the upgrade.
 // kubeadm's own rollback restores nothing.
 func (u *clusterUpgrade) backup() phase.Phase {
-	return keep.Backup(u.Session, u.Backup, "upgrade to "+u.targetID, func(ctx context.Context) (bool, error) {
+	return snapshot.KeepBackup(u.Session, u.Backup, "upgrade to "+u.targetID, func(ctx context.Context) (bool, error) {
 		for _, ih := range slices.Concat(u.Cluster.ControlPlanes(), u.workers()) {
 			if due, err := u.needsUpgrade(ctx, ih); due || err != nil {
 				return false, err
@@ -32,12 +32,12 @@ func (u *clusterUpgrade) preUpgradeDir() string { return path.Join(layout.PreUpg
 // existing copy for the same target is kept, because it has the older state.
 func (u *clusterUpgrade) saveKubernetesDir(ih inventory.Host) phase.Phase {
 	h := u.On(ih.Name)
-	p := keep.KubernetesDir(h, u.preUpgradeDir())
+	p := snapshot.KeepKubernetesDir(h, u.preUpgradeDir())
 	p.Done = func(ctx context.Context) (bool, error) {
 		if due, err := u.needsUpgrade(ctx, ih); !due || err != nil {
 			return err == nil, err
 		}
-		return hostio.Exists(ctx, h, u.preUpgradeDir()+"/admin.conf")
+		return system.Exists(ctx, h, u.preUpgradeDir()+"/admin.conf")
 	}
 	return p
 }

@@ -11,7 +11,7 @@ import (
 	"sigs.k8s.io/yaml"
 
 	"github.com/ha-install/ha-install/provision/base/phase"
-	"github.com/ha-install/ha-install/provision/check/gate/daemons"
+	"github.com/ha-install/ha-install/provision/check/gate"
 	"github.com/ha-install/ha-install/provision/kube"
 	"github.com/ha-install/ha-install/provision/run/session"
 	"github.com/ha-install/ha-install/provision/step/controlplane"
@@ -84,7 +84,7 @@ func (u *clusterUpgrade) addon(name string) phase.Phase {
 		Done:        session.FromAPI(u.Session, func(ctx context.Context, c *kube.Client) (bool, error) { return u.addonUpToDate(ctx, c, name) }),
 		Do:          u.WithAPI(func(ctx context.Context, client *kube.Client) error { return u.upgradeAddon(ctx, client, name) }),
 		Gate:        []phase.Check{u.addonRolledOut(name)},
-		GateTimeout: daemons.Timeout(u.Session),
+		GateTimeout: gate.RolloutTimeout(u.Session),
 		Explain:     phase.Explains(phase.Change{Kind: phase.ChangeObject, Name: name, Text: "of kubeadm " + u.Cluster.Spec.Kubernetes.Version}),
 	}
 }
@@ -130,7 +130,7 @@ func (u *clusterUpgrade) upgradeAddon(ctx context.Context, client *kube.Client, 
 
 func (u *clusterUpgrade) addonRolledOut(name string) phase.Check {
 	if name == kube.KubeProxy {
-		return daemons.RolledOut(u.Session, metav1.NamespaceSystem, name, u.workersToRepair()...)
+		return gate.RolledOut(u.Session, metav1.NamespaceSystem, name, u.workersToRepair()...)
 	}
 	return phase.Check{Name: name + " to roll out", Run: u.WithAPI(func(ctx context.Context, client *kube.Client) error {
 		is, err := client.Addon(ctx, name)

@@ -10,7 +10,7 @@ import (
 	"github.com/ha-install/ha-install/inventory"
 	"github.com/ha-install/ha-install/provision/base/failure"
 	"github.com/ha-install/ha-install/provision/base/phase"
-	"github.com/ha-install/ha-install/provision/check/drift/handedit"
+	"github.com/ha-install/ha-install/provision/check/drift"
 	"github.com/ha-install/ha-install/provision/machine/kubehost"
 	"github.com/ha-install/ha-install/provision/remote/host"
 	"github.com/ha-install/ha-install/provision/run/session"
@@ -18,24 +18,24 @@ import (
 )
 
 // editsOf returns what somebody has changed on a master since it was last written. The first answer is cached.
-func (u *clusterUpgrade) editsOf(ctx context.Context, ih inventory.Host) ([]handedit.Finding, error) {
-	return u.edits.get(ih.Name, func() ([]handedit.Finding, error) {
+func (u *clusterUpgrade) editsOf(ctx context.Context, ih inventory.Host) ([]drift.Finding, error) {
+	return u.edits.get(ih.Name, func() ([]drift.Finding, error) {
 		h := u.On(ih.Name)
-		manifests, err := handedit.Manifests(ctx, h, u.Cluster, ih, true)
+		manifests, err := drift.Manifests(ctx, h, u.Cluster, ih, true)
 		if _, ran := errors.AsType[*host.RunError](err); ran { // the upgrade may be what repairs its kubeadm
 			phase.Tell(ctx, "warning: did not look for edits of the manifests: "+err.Error())
 		} else if err != nil {
 			return nil, err
 		}
-		flags, err := handedit.KubeletFlags(ctx, h, ih)
+		flags, err := drift.KubeletFlags(ctx, h, ih)
 		config, failed := u.editedKubeletConfig(ctx, h)
 		return slices.Concat(manifests, flags, config), cmp.Or(err, failed)
 	})
 }
 
-func (u *clusterUpgrade) editedKubeletConfig(ctx context.Context, h host.Reader) ([]handedit.Finding, error) {
+func (u *clusterUpgrade) editedKubeletConfig(ctx context.Context, h host.Reader) ([]drift.Finding, error) {
 	config, _ := h.ReadFile(ctx, kubehost.KubeletConfig) // a missing one has no edits
-	found := (&handedit.Configs{Cluster: u.Cluster}).Beyond(kubehost.KubeletConfig, kubeadm.KubeletGroup, config)
+	found := (&drift.Configs{Cluster: u.Cluster}).Beyond(kubehost.KubeletConfig, kubeadm.KubeletGroup, config)
 	if len(found) == 0 {
 		return nil, nil
 	}
@@ -53,7 +53,7 @@ func (u *clusterUpgrade) editedKubeletConfig(ctx context.Context, h host.Reader)
 // written again all the same, since the edit may be why.
 func (u *clusterUpgrade) mastersAgree() phase.Check {
 	return phase.Check{Name: "the masters' manifests to agree with the inventory", Run: func(ctx context.Context) error {
-		found, err := session.Gather(ctx, u.Session, u.Cluster.ControlPlanes(), func(ctx context.Context, ih inventory.Host, _ host.Host) ([]handedit.Finding, error) {
+		found, err := session.Gather(ctx, u.Session, u.Cluster.ControlPlanes(), func(ctx context.Context, ih inventory.Host, _ host.Host) ([]drift.Finding, error) {
 			return u.editsOf(ctx, ih)
 		})
 		if err != nil {

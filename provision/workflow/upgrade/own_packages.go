@@ -6,7 +6,6 @@ import (
 
 	"github.com/ha-install/ha-install/inventory"
 	"github.com/ha-install/ha-install/provision/base/phase"
-	"github.com/ha-install/ha-install/provision/base/phase/steps"
 	"github.com/ha-install/ha-install/provision/machine/hostpkg"
 	"github.com/ha-install/ha-install/provision/step/node"
 )
@@ -24,7 +23,7 @@ func (u *clusterUpgrade) downloadOwnPackages() []phase.Stage {
 
 // ownPackages is a step of upgrading Kubernetes with an adopted host's package manager.
 func (u *clusterUpgrade) ownPackages(ih inventory.Host, name string, mode hostpkg.Mode, text string) phase.Phase {
-	return steps.Over(phase.Phase{Name: name, Host: ih.Name}, steps.Items[string]{
+	return phase.Over(phase.Phase{Name: name, Host: ih.Name}, phase.Items[string]{
 		Due: func(ctx context.Context) ([]string, error) { return node.OlderKubernetes(ctx, u.Kit, ih) },
 		Do:  func(ctx context.Context, _ []string) error { return node.UpgradeKubernetes(ctx, u.Kit, ih, mode) },
 		Explain: func(name string) phase.Change {

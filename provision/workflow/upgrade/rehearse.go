@@ -14,7 +14,6 @@ import (
 	"github.com/ha-install/ha-install/provision/kube/clusterdns"
 	"github.com/ha-install/ha-install/provision/machine/kubehost"
 	"github.com/ha-install/ha-install/provision/machine/system"
-	"github.com/ha-install/ha-install/provision/machine/system/hostio"
 	"github.com/ha-install/ha-install/provision/remote/host"
 	"github.com/ha-install/ha-install/provision/step/controlplane"
 	"github.com/ha-install/ha-install/provision/step/rehearse"
@@ -75,7 +74,7 @@ func (u *clusterUpgrade) isMisconfigured(ctx context.Context, h host.Reader, n *
 	if n.Status.NodeInfo.KubeletVersion != u.Cluster.Spec.Kubernetes.Version {
 		return false, nil
 	}
-	config, err := hostio.ReadOptional(ctx, h, kubehost.KubeletConfig)
+	config, err := system.ReadOptional(ctx, h, kubehost.KubeletConfig)
 	if config == nil {
 		return false, err
 	}

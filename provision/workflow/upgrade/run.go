@@ -8,7 +8,7 @@ import (
 
 	"github.com/ha-install/ha-install/inventory"
 	"github.com/ha-install/ha-install/provision/base/phase"
-	"github.com/ha-install/ha-install/provision/check/drift/handedit"
+	"github.com/ha-install/ha-install/provision/check/drift"
 	"github.com/ha-install/ha-install/provision/kube"
 	"github.com/ha-install/ha-install/provision/run/session"
 	"github.com/ha-install/ha-install/provision/software/bundle"
@@ -75,7 +75,7 @@ type clusterUpgrade struct {
 
 	due      hostCache[bool]          // whether the host needs the upgrade
 	binaries hostCache[[]bundle.Item] // the binaries to replace
-	edits    hostCache[[]handedit.Finding]
+	edits    hostCache[[]drift.Finding]
 
 	dns podnetwork.DNSRollout
 }

@@ -11,7 +11,7 @@ import (
 	"github.com/ha-install/ha-install/inventory"
 	"github.com/ha-install/ha-install/provision/base/failure"
 	"github.com/ha-install/ha-install/provision/base/phase"
-	"github.com/ha-install/ha-install/provision/run/session/fetch"
+	"github.com/ha-install/ha-install/provision/run/session"
 )
 
 // From this minor on, the kubelet needs a runtime that reports its cgroup driver, which containerd 1
@@ -26,7 +26,7 @@ func (u *clusterUpgrade) runtimesFit() phase.Check {
 		if len(keepOwn) == 0 || !needsContainerd2(to) {
 			return nil
 		}
-		nodes, err := fetch.Nodes(ctx, u.Session)
+		nodes, err := session.FetchNodes(ctx, u.Session)
 		if err != nil {
 			return err
 		}

@@ -19,9 +19,9 @@ import (
 	"github.com/ha-install/ha-install/provision/machine/kubehost"
 	"github.com/ha-install/ha-install/provision/machine/layout"
 	"github.com/ha-install/ha-install/provision/machine/staticpod"
-	"github.com/ha-install/ha-install/provision/machine/system/hostio"
+	"github.com/ha-install/ha-install/provision/machine/system"
 	"github.com/ha-install/ha-install/provision/remote/host"
-	"github.com/ha-install/ha-install/provision/run/session/fetch"
+	"github.com/ha-install/ha-install/provision/run/session"
 	"github.com/ha-install/ha-install/provision/step/node"
 	"github.com/ha-install/ha-install/templates/kubeadm"
 )
@@ -36,7 +36,7 @@ var (
 // invalidatesCheckpoints reports whether the inventory invalidates a kubelet's checkpoints, or
 // may do so unseen. mayReserve is true after an interrupted upgrade, and if the node's own settings change.
 func (u *clusterUpgrade) invalidatesCheckpoints(ctx context.Context, h host.Reader, mayReserve bool) (bool, error) {
-	config, err := hostio.ReadOptional(ctx, h, kubehost.KubeletConfig)
+	config, err := system.ReadOptional(ctx, h, kubehost.KubeletConfig)
 	if config == nil {
 		return false, err
 	}
@@ -159,7 +159,7 @@ func missingSANs(ctx context.Context, h host.Reader, names []string) ([]string, 
 	if len(names) == 0 {
 		return nil, nil
 	}
-	serving, err := hostio.ReadCertificate(ctx, h, apiServerCertPath)
+	serving, err := system.ReadCertificate(ctx, h, apiServerCertPath)
 	if err != nil {
 		return nil, err
 	}
@@ -207,7 +207,7 @@ func (u *clusterUpgrade) writtenByUs(ctx context.Context, made func(documents []
 
 // pendingFields returns the fields of a ConfigMap that differ from the inventory.
 func (u *clusterUpgrade) pendingFields(ctx context.Context, of node.ComponentConfig) ([]string, error) {
-	cm, err := fetch.ConfigMap(ctx, u.Session, of.ConfigMap)
+	cm, err := session.FetchConfigMap(ctx, u.Session, of.ConfigMap)
 	if err != nil {
 		return nil, err
 	}
@@ -232,7 +232,7 @@ type storedConfig struct {
 // clusterConfigs returns the cluster's ClusterConfiguration and, in comparable form, the
 // inventory's.
 func (u *clusterUpgrade) clusterConfigs(ctx context.Context) (running storedConfig, wanted string, err error) {
-	cm, err := fetch.ConfigMap(ctx, u.Session, layout.KubeadmConfigMap)
+	cm, err := session.FetchConfigMap(ctx, u.Session, layout.KubeadmConfigMap)
 	if err != nil {
 		return running, "", err
 	}

@@ -7,7 +7,6 @@ import (
 
 	"github.com/ha-install/ha-install/inventory"
 	"github.com/ha-install/ha-install/provision/base/phase"
-	"github.com/ha-install/ha-install/provision/base/phase/steps"
 	"github.com/ha-install/ha-install/provision/machine/hostfiles"
 	"github.com/ha-install/ha-install/provision/machine/layout"
 	"github.com/ha-install/ha-install/provision/machine/system"
@@ -25,7 +24,7 @@ func (u *clusterUpgrade) stageDir() string {
 
 // stageBinaries sends the new binaries to a host, beside the ones that run.
 func (u *clusterUpgrade) stageBinaries(ih inventory.Host) phase.Phase {
-	return node.Sharing(u.Kit, steps.Over(phase.Phase{Name: "stage", Host: ih.Name}, steps.Items[bundle.Item]{
+	return node.Sharing(u.Kit, phase.Over(phase.Phase{Name: "stage", Host: ih.Name}, phase.Items[bundle.Item]{
 		Due: func(ctx context.Context) ([]bundle.Item, error) { return u.unstaged(ctx, ih) },
 		Do: func(ctx context.Context, waiting []bundle.Item) error {
 			h, err := node.SoftwareHost(u.Kit, ih, node.RunsEtcd(u.Kit, ih))
@@ -87,6 +86,6 @@ func (u *clusterUpgrade) removeStaged(ih inventory.Host) phase.Phase {
 		Do:      system.Running(h, "rm", "-rf", stagingRoot),
 		After:   []string{"stage"},
 		Explain: phase.Explains(clean),
-		Foresee: steps.Foresees(phase.ToChange, clean),
+		Foresee: phase.Foresees(phase.ToChange, clean),
 	}
 }

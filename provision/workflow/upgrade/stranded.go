@@ -12,7 +12,7 @@ import (
 
 	"github.com/ha-install/ha-install/provision/base/failure"
 	"github.com/ha-install/ha-install/provision/base/phase"
-	"github.com/ha-install/ha-install/provision/check/gate/daemons"
+	"github.com/ha-install/ha-install/provision/check/gate"
 	"github.com/ha-install/ha-install/provision/kube/clusterdns"
 	"github.com/ha-install/ha-install/provision/kube/netpolicy"
 	"github.com/ha-install/ha-install/provision/kube/unlisted"
@@ -95,11 +95,11 @@ func (u *clusterUpgrade) verifyPods() phase.Phase {
 		return p
 	}
 	p.Gate = append([]phase.Check{
-		daemons.RolledOut(u.Session, flannel.Namespace, flannel.DaemonSet),
-		daemons.RolledOut(u.Session, metav1.NamespaceSystem, netpolicy.Name),
-		podnetwork.MovingLookups(u.Session, daemons.RolledOut(u.Session, metav1.NamespaceSystem, clusterdns.DaemonSet)),
+		gate.RolledOut(u.Session, flannel.Namespace, flannel.DaemonSet),
+		gate.RolledOut(u.Session, metav1.NamespaceSystem, netpolicy.Name),
+		podnetwork.MovingLookups(u.Session, gate.RolledOut(u.Session, metav1.NamespaceSystem, clusterdns.DaemonSet)),
 	}, p.Gate...)
-	p.GateTimeout += daemons.Timeout(u.Session)
+	p.GateTimeout += gate.RolloutTimeout(u.Session)
 	return p
 }
 

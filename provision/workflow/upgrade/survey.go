@@ -19,10 +19,10 @@ import (
 	"github.com/ha-install/ha-install/provision/kube"
 	"github.com/ha-install/ha-install/provision/machine/kubeletflags"
 	"github.com/ha-install/ha-install/provision/machine/layout"
-	"github.com/ha-install/ha-install/provision/machine/system/hostio"
+	"github.com/ha-install/ha-install/provision/machine/system"
 	"github.com/ha-install/ha-install/provision/remote/host"
 	"github.com/ha-install/ha-install/provision/run/gatekeeper"
-	"github.com/ha-install/ha-install/provision/run/session/fetch"
+	"github.com/ha-install/ha-install/provision/run/session"
 	"github.com/ha-install/ha-install/provision/run/state"
 	"github.com/ha-install/ha-install/provision/software/release"
 	"github.com/ha-install/ha-install/provision/step/balancer"
@@ -157,7 +157,7 @@ func refuse(problems []release.Problem) error {
 
 // inspectNodes reads the running versions from the masters' disks and the API.
 func (u *clusterUpgrade) inspectNodes(ctx context.Context) (map[string]nodeUpgradeState, error) {
-	nodes, err := fetch.Nodes(ctx, u.Session)
+	nodes, err := session.FetchNodes(ctx, u.Session)
 	if err != nil {
 		return nil, err
 	}
@@ -192,7 +192,7 @@ func (u *clusterUpgrade) inspectNodes(ctx context.Context) (map[string]nodeUpgra
 			if s.emulator, err = state.Emulator(ctx, h); err != nil {
 				return err
 			}
-			if s.inEtcdStep, err = hostio.Exists(ctx, h, layout.EtcdStepFile); err != nil {
+			if s.inEtcdStep, err = system.Exists(ctx, h, layout.EtcdStepFile); err != nil {
 				return err
 			}
 			s.manifests, s.controlPlaneErr = tags, gate.ComponentsRunning(u.Session, ih).Run(ctx)

@@ -12,7 +12,6 @@ import (
 	"github.com/ha-install/ha-install/provision/run/session"
 	"github.com/ha-install/ha-install/provision/step/controlplane"
 	"github.com/ha-install/ha-install/provision/step/node"
-	"github.com/ha-install/ha-install/provision/step/node/kubeletcert"
 	"github.com/ha-install/ha-install/provision/step/podnetwork"
 )
 
@@ -154,11 +153,11 @@ func batchesByZone(workers []inventory.Host, size int) (batches [][]inventory.Ho
 }
 
 func (u *clusterUpgrade) cleanUpAndVerify() []phase.Stage {
-	upgraded := slices.DeleteFunc(u.Remaining(kubeletcert.NotAdopted(u.Kit)), func(ih inventory.Host) bool {
+	upgraded := slices.DeleteFunc(u.Remaining(node.NotAdopted(u.Kit)), func(ih inventory.Host) bool {
 		return u.nodes[ih.Name].atVersion(u.Cluster.Spec.Kubernetes.Version)
 	})
 	return []phase.Stage{
-		kubeletcert.Stage(u.Kit, upgraded, kubeletcert.Rule{SelfSigned: true, Within: kubeletcert.Lifetime - 24*time.Hour}), // older than a day
+		node.ServingCertStage(u.Kit, upgraded, node.ServingCertRule{SelfSigned: true, Within: node.ServingCertLifetime - 24*time.Hour}), // older than a day
 		// One master at a time: deleting large files loads its disk.
 		phase.InSequence(u.Cluster.ControlPlanes(), u.removeStaged),
 		phase.InParallel(u.Remaining(u.Cluster.Workers()), u.removeStaged),

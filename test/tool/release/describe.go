@@ -9,7 +9,7 @@ import (
 	"path/filepath"
 	"strings"
 
-	"github.com/ha-install/ha-install/provision/software/bundle/sbom"
+	"github.com/ha-install/ha-install/provision/software/bundle"
 )
 
 // writeSBOM lists the modules that are linked into the binary.
@@ -22,19 +22,19 @@ func (r release) writeSBOM(target string) error {
 	if subject.SHA256, err = sumOf(r.binary()); err != nil {
 		return err
 	}
-	parts := []sbom.Component{goComponent("library", "stdlib", strings.TrimPrefix(info.GoVersion, "go"))}
+	parts := []bundle.Component{goComponent("library", "stdlib", strings.TrimPrefix(info.GoVersion, "go"))}
 	for _, m := range info.Deps {
 		parts = append(parts, goComponent("library", m.Path, m.Version))
 	}
-	data, err := sbom.CycloneDX(subject, parts)
+	data, err := bundle.CycloneDX(subject, parts)
 	if err != nil {
 		return err
 	}
 	return os.WriteFile(target, data, 0o644)
 }
 
-func goComponent(kind, path, version string) sbom.Component {
-	return sbom.Component{Type: kind, Name: path, Version: version, PURL: "pkg:golang/" + path + "@" + url.QueryEscape(version)}
+func goComponent(kind, path, version string) bundle.Component {
+	return bundle.Component{Type: kind, Name: path, Version: version, PURL: "pkg:golang/" + path + "@" + url.QueryEscape(version)}
 }
 
 // writeSums writes SHA256SUMS. A signature of that file covers the whole release.

@@ -2,14 +2,14 @@ package advise
 
 import (
 	"github.com/ha-install/ha-install/provision/base/advice"
-	"github.com/ha-install/ha-install/provision/report/status/facts/remedy"
+	"github.com/ha-install/ha-install/provision/report/status/facts"
 	"github.com/ha-install/ha-install/templates"
 )
 
 // backupCauses come last. Nearly any other fault can stop backups, and none waits for them to be repaired.
-func (c *diagnosis) backupCauses() (all []remedy.Cause) {
+func (c *diagnosis) backupCauses() (all []facts.Cause) {
 	for _, u := range c.verdict.Unprotected {
-		cause := remedy.Cause{Kind: "unprotected", Text: u.Text}
+		cause := facts.Cause{Kind: "unprotected", Text: u.Text}
 		if u.NoTimer {
 			all = append(all, cause.FixedBy(advice.New("ha-install backup schedule INVENTORY")))
 			continue

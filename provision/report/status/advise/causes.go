@@ -14,15 +14,14 @@ import (
 	"github.com/ha-install/ha-install/provision/machine/diagnose"
 	"github.com/ha-install/ha-install/provision/machine/haproxy"
 	"github.com/ha-install/ha-install/provision/report/status/facts"
-	"github.com/ha-install/ha-install/provision/report/status/facts/remedy"
 	"github.com/ha-install/ha-install/provision/report/status/judge"
 	"github.com/ha-install/ha-install/provision/run/gatekeeper"
 )
 
 // Causes explains the problems of a verdict, the likeliest first.
-func Causes(st *facts.Cluster, v judge.Verdict) []remedy.Cause {
+func Causes(st *facts.Cluster, v judge.Verdict) []facts.Cause {
 	c := diagnosis{st, v}
-	return remedy.WithLongerTimeout(c.causes(), st.Limit)
+	return facts.WithLongerTimeout(c.causes(), st.Limit)
 }
 
 // diagnosis finds the causes in a cluster.
@@ -33,9 +32,9 @@ type diagnosis struct {
 
 // causes orders all causes. Whatever stands earlier can bring about
 // what stands later, but not the other way round.
-func (c *diagnosis) causes() []remedy.Cause {
+func (c *diagnosis) causes() []facts.Cause {
 	if len(c.verdict.Problems) == 0 && c.st.Quorum.State == quorum.Pass {
-		return []remedy.Cause{}
+		return []facts.Cause{}
 	}
 	all := slices.Concat(
 		c.accessCauses(),
@@ -49,8 +48,8 @@ func (c *diagnosis) causes() []remedy.Cause {
 	if len(c.st.Running) == 0 {
 		all = awayFirst(c.mendFirst(rebootLast(all)))
 	}
-	sure := slices.DeleteFunc(slices.Clone(all), func(c remedy.Cause) bool { return c.Vague })
-	vague := slices.DeleteFunc(all, func(c remedy.Cause) bool { return !c.Vague })
+	sure := slices.DeleteFunc(slices.Clone(all), func(c facts.Cause) bool { return c.Vague })
+	vague := slices.DeleteFunc(all, func(c facts.Cause) bool { return !c.Vague })
 	if len(sure) == 0 { // the network's symptoms follow from nearly any other fault
 		sure = c.networkCauses()
 	}
@@ -62,18 +61,18 @@ func (c *diagnosis) causes() []remedy.Cause {
 		sure = c.redundancyCauses()
 	}
 	if len(sure)+len(vague) == 0 && c.st.Quorum.State == quorum.NoQuorum { // every member runs, and yet no majority forms
-		sure = []remedy.Cause{c.splitCause()}
+		sure = []facts.Cause{c.splitCause()}
 	}
-	return slices.Concat([]remedy.Cause{}, c.inventoryCauses(), sure, c.cordonCauses(), c.extensionCauses(), vague, c.uncheckedCauses(), c.backupCauses())
+	return slices.Concat([]facts.Cause{}, c.inventoryCauses(), sure, c.cordonCauses(), c.extensionCauses(), vague, c.uncheckedCauses(), c.backupCauses())
 }
 
 // accessCauses precede those whose commands need the API.
-func (c *diagnosis) accessCauses() []remedy.Cause {
+func (c *diagnosis) accessCauses() []facts.Cause {
 	i := slices.IndexFunc(c.st.Hosts, func(h facts.Host) bool { return h.APIServer == facts.OK })
 	if !c.st.LockedOut || i < 0 {
 		return nil
 	}
-	return []remedy.Cause{remedy.Cause{Kind: "locked-out", Host: c.st.Hosts[i].Name, Text: gatekeeper.LockedOutText}.
+	return []facts.Cause{facts.Cause{Kind: "locked-out", Host: c.st.Hosts[i].Name, Text: gatekeeper.LockedOutText}.
 		FixedBy(advice.New(gatekeeper.LockedOutCommand)).OnHost().Noting(gatekeeper.LockedOutNote)}
 }
 
@@ -81,9 +80,9 @@ func (c *diagnosis) accessCauses() []remedy.Cause {
 var needThreeMasters = []gatekeeper.State{gatekeeper.Upgrade, gatekeeper.CAFinish, gatekeeper.AddIPv6, gatekeeper.Reboot}
 
 // masterCauses begin with the runs of ha-install, which stop components on purpose.
-func (c *diagnosis) masterCauses() (all []remedy.Cause) {
+func (c *diagnosis) masterCauses() (all []facts.Cause) {
 	for _, r := range c.st.Running {
-		all = append(all, remedy.Cause{Kind: "operation-running", Text: "an operation is running: " + r.Holder.String()}.
+		all = append(all, facts.Cause{Kind: "operation-running", Text: "an operation is running: " + r.Holder.String()}.
 			ShownBy(advice.New("ha-install history INVENTORY"), "Wait until it ends. It may have stopped components on purpose."))
 	}
 	masters := slices.Concat(c.memberCauses(), c.lostFirst(c.hostCauses(inventory.RoleControlPlane)))
@@ -99,9 +98,9 @@ func (c *diagnosis) masterCauses() (all []remedy.Cause) {
 }
 
 // rebootLast puts what another verb repairs before an interrupted reboot, whose gates would stop at it.
-func rebootLast(causes []remedy.Cause) []remedy.Cause {
-	at := slices.IndexFunc(causes, func(c remedy.Cause) bool { return c.Command.Like(advice.Reboot()) })
-	byOtherVerb := func(c remedy.Cause) bool {
+func rebootLast(causes []facts.Cause) []facts.Cause {
+	at := slices.IndexFunc(causes, func(c facts.Cause) bool { return c.Command.Like(advice.Reboot()) })
+	byOtherVerb := func(c facts.Cause) bool {
 		return c.Fixes && c.RunOn == "" && !c.Vague && !c.Command.Like(advice.Reboot())
 	}
 	if at < 0 || !slices.ContainsFunc(causes, byOtherVerb) {
@@ -112,8 +111,8 @@ func rebootLast(causes []remedy.Cause) []remedy.Cause {
 
 // mendFirst puts a full etcd and the hosts that lack a program or a file before an interrupted operation, which would stop
 // at them. The operations that bring the cluster back finish without such a host, and apply waits for them.
-func (c *diagnosis) mendFirst(causes []remedy.Cause) []remedy.Cause {
-	at := slices.IndexFunc(causes, func(c remedy.Cause) bool { return c.Kind == "operation-unfinished" })
+func (c *diagnosis) mendFirst(causes []facts.Cause) []facts.Cause {
+	at := slices.IndexFunc(causes, func(c facts.Cause) bool { return c.Kind == "operation-unfinished" })
 	repairs := []gatekeeper.State{gatekeeper.AddressChange, gatekeeper.Restore, gatekeeper.Reset}
 	if c.st.Quorum.State.HasQuorum() && c.mostMastersCanStart(causes) { // start needs them
 		repairs = append(repairs, gatekeeper.Shutdown)
@@ -121,20 +120,20 @@ func (c *diagnosis) mendFirst(causes []remedy.Cause) []remedy.Cause {
 	if at < 0 || slices.ContainsFunc(repairs, c.st.Found.Has) {
 		return causes
 	}
-	slices.SortStableFunc(causes[at:], func(a, b remedy.Cause) int { return c.urgency(b) - c.urgency(a) })
+	slices.SortStableFunc(causes[at:], func(a, b facts.Cause) int { return c.urgency(b) - c.urgency(a) })
 	return causes
 }
 
 // mostMastersCanStart reports whether more than half of the inventory's masters have joined, and have their
 // programs and files. etcd's quorum does not show that, because a member outlives its kubelet.
-func (c *diagnosis) mostMastersCanStart(causes []remedy.Cause) bool {
+func (c *diagnosis) mostMastersCanStart(causes []facts.Cause) bool {
 	masters, sound := 0, 0
 	for _, h := range c.st.Hosts {
 		if h.Role != inventory.RoleControlPlane {
 			continue
 		}
 		masters++
-		lacks := func(cause remedy.Cause) bool { return cause.Host == h.Name && c.urgency(cause) == lacksSoftware }
+		lacks := func(cause facts.Cause) bool { return cause.Host == h.Name && c.urgency(cause) == lacksSoftware }
 		if m, _ := c.st.Member(h.Name); m.Role == quorum.Voter && !slices.ContainsFunc(causes, lacks) {
 			sound++
 		}
@@ -150,7 +149,7 @@ const (
 )
 
 // urgency is above 0 for the causes that no interrupted operation repairs by itself.
-func (c *diagnosis) urgency(cause remedy.Cause) int {
+func (c *diagnosis) urgency(cause facts.Cause) int {
 	daemons := []diagnose.Component{diagnose.Kubelet, diagnose.Containerd}
 	if !c.st.Found.Has(gatekeeper.EndpointChange) { // which sets the balancers up itself
 		daemons = append(daemons, diagnose.HAProxy)
@@ -162,7 +161,7 @@ func (c *diagnosis) urgency(cause remedy.Cause) int {
 	switch {
 	case cause.Kind == "etcd-quota":
 		return lacksSpace
-	case cause.Kind == string(diagnose.MissingProgram), isDaemon && lacksFile && cause.Command == remedy.Apply:
+	case cause.Kind == string(diagnose.MissingProgram), isDaemon && lacksFile && cause.Command == facts.Apply:
 		return lacksSoftware
 	case cause.Kind == "stopped" && cause.Component == string(diagnose.Containerd): // no operation stops it for long
 		return lacksRuntime
@@ -171,8 +170,8 @@ func (c *diagnosis) urgency(cause remedy.Cause) int {
 }
 
 // spaceFirst puts a full etcd before all else, as long as enough members run to free it. Every other repair needs writes.
-func (c *diagnosis) spaceFirst(causes []remedy.Cause) []remedy.Cause {
-	at := slices.IndexFunc(causes, func(c remedy.Cause) bool { return c.Kind == "etcd-quota" })
+func (c *diagnosis) spaceFirst(causes []facts.Cause) []facts.Cause {
+	at := slices.IndexFunc(causes, func(c facts.Cause) bool { return c.Kind == "etcd-quota" })
 	rebuilds := c.st.Found.Has(gatekeeper.Restore) || c.st.Found.Has(gatekeeper.Reset)
 	if at < 0 || rebuilds || len(c.st.Running) > 0 || !c.hasQuorumButForAlarms() {
 		return causes
@@ -191,20 +190,20 @@ func (c *diagnosis) hasQuorumButForAlarms() bool {
 }
 
 // awayFirst puts the hosts that do not answer before the first cause whose command would need them.
-func awayFirst(causes []remedy.Cause) []remedy.Cause {
-	at := slices.IndexFunc(causes, func(c remedy.Cause) bool { return c.Fixes && c.RunOn == "" })
+func awayFirst(causes []facts.Cause) []facts.Cause {
+	at := slices.IndexFunc(causes, func(c facts.Cause) bool { return c.Fixes && c.RunOn == "" })
 	if at < 0 {
 		return causes
 	}
 	rank := map[string]int{"host-unreachable": -1}
-	slices.SortStableFunc(causes[at:], func(a, b remedy.Cause) int { return rank[a.Kind] - rank[b.Kind] })
+	slices.SortStableFunc(causes[at:], func(a, b facts.Cause) int { return rank[a.Kind] - rank[b.Kind] })
 	return causes
 }
 
 // lostFirst puts the masters that do not answer, then those without usable data, and then the other dead voters first.
 // The commands for the rest need them.
-func (c *diagnosis) lostFirst(causes []remedy.Cause) []remedy.Cause {
-	rank := func(cause remedy.Cause) int {
+func (c *diagnosis) lostFirst(causes []facts.Cause) []facts.Cause {
+	rank := func(cause facts.Cause) int {
 		switch m, _ := c.st.Member(cause.Host); {
 		case cause.Kind == "host-unreachable":
 			return -3
@@ -215,19 +214,19 @@ func (c *diagnosis) lostFirst(causes []remedy.Cause) []remedy.Cause {
 		}
 		return 0
 	}
-	slices.SortStableFunc(causes, func(a, b remedy.Cause) int { return rank(a) - rank(b) })
+	slices.SortStableFunc(causes, func(a, b facts.Cause) int { return rank(a) - rank(b) })
 	return causes
 }
 
 // memberCauses are what etcd says of itself.
-func (c *diagnosis) memberCauses() (all []remedy.Cause) {
+func (c *diagnosis) memberCauses() (all []facts.Cause) {
 	v := c.st.Quorum
 	if c.hasAlarm(quorum.KindNoSpace) {
-		all = append(all, remedy.Cause{Kind: "etcd-quota", Component: "etcd", Text: "etcd's database has reached its quota, so the cluster accepts no writes"}.
+		all = append(all, facts.Cause{Kind: "etcd-quota", Component: "etcd", Text: "etcd's database has reached its quota, so the cluster accepts no writes"}.
 			FixedBy(advice.New("ha-install etcd alarms disarm INVENTORY")))
 	}
 	for _, m := range v.Members {
-		cause := remedy.Cause{Host: m.Host, Component: "etcd"}
+		cause := facts.Cause{Host: m.Host, Component: "etcd"}
 		corrupt := slices.Contains(v.Alarms, quorum.Alarm{Member: m.ID, Kind: quorum.KindCorrupt})
 		switch {
 		case m.MovedTo != "" && slices.ContainsFunc(c.st.Hosts, func(h facts.Host) bool { return h.Name == m.Name && (h.SSH != facts.OK || h.IsBare()) }) && !m.Healthy: // the host's own cause leads on
@@ -252,22 +251,22 @@ func ghostAdvice(m quorum.Member) advice.Text {
 	case m.Healthy:
 		return advice.Say("To fix it, " + m.MovedRemedy() + ".")
 	}
-	return advice.Say("To fix it, give the host its old address again, with a DHCP reservation, or run ").Run(remedy.Addresses).Say(".")
+	return advice.Say("To fix it, give the host its old address again, with a DHCP reservation, or run ").Run(facts.Addresses).Say(".")
 }
 
 // redundancyCauses explain a cluster that is degraded although all its members work.
-func (c *diagnosis) redundancyCauses() []remedy.Cause {
+func (c *diagnosis) redundancyCauses() []facts.Cause {
 	if v := c.st.Quorum; v.State != quorum.Degraded || v.Voters > 2 || v.Healthy < v.Voters {
 		return nil
 	}
-	return []remedy.Cause{remedy.Cause{Kind: "too-few-masters", Component: "etcd", Text: "etcd can lose no member with fewer than three"}.
-		FixedBy(remedy.Apply).Noting("First add hosts with role control-plane to the inventory, so that it has three.")}
+	return []facts.Cause{facts.Cause{Kind: "too-few-masters", Component: "etcd", Text: "etcd can lose no member with fewer than three"}.
+		FixedBy(facts.Apply).Noting("First add hosts with role control-plane to the inventory, so that it has three.")}
 }
 
 // splitCause tells members that missed a recovery by the note that only the others have, and those that
 // missed a rotation by their CAs.
-func (c *diagnosis) splitCause() remedy.Cause {
-	cause := remedy.Cause{Kind: "split", Component: "etcd", Text: "etcd's members disagree: " + strings.Join(c.st.Quorum.Reasons, "; ")}
+func (c *diagnosis) splitCause() facts.Cause {
+	cause := facts.Cause{Kind: "split", Component: "etcd", Text: "etcd's members disagree: " + strings.Join(c.st.Quorum.Reasons, "; ")}
 	var rebuilt, missed bool
 	for _, h := range c.st.Hosts {
 		if h.Role == inventory.RoleControlPlane && h.SSH == facts.OK {
@@ -276,12 +275,12 @@ func (c *diagnosis) splitCause() remedy.Cause {
 		}
 	}
 	if rebuilt && missed {
-		return cause.FixedBy(remedy.Recover).Noting("Control plane nodes have come back with their data from before a recovery. recover cleans and joins them.")
+		return cause.FixedBy(facts.Recover).Noting("Control plane nodes have come back with their data from before a recovery. recover cleans and joins them.")
 	}
 	if behind := c.st.Found.MissedRotation; len(behind) > 0 && c.st.Quorum.State == quorum.NoQuorum {
-		return cause.FixedBy(remedy.Recover).Noting("The cluster has replaced the CAs of " + strings.Join(behind, ", ") + ". recover goes on without them.")
+		return cause.FixedBy(facts.Recover).Noting("The cluster has replaced the CAs of " + strings.Join(behind, ", ") + ". recover goes on without them.")
 	}
-	return cause.ShownBy(remedy.PlanRecover, "If control plane nodes came back after a recovery, run recover again. Otherwise replace the member that differs.")
+	return cause.ShownBy(facts.PlanRecover, "If control plane nodes came back after a recovery, run recover again. Otherwise replace the member that differs.")
 }
 
 func (c *diagnosis) hasAlarm(kind string) bool {
@@ -289,18 +288,18 @@ func (c *diagnosis) hasAlarm(kind string) bool {
 }
 
 // nodeCauses are the faults of Nodes whose hosts work.
-func (c *diagnosis) nodeCauses() (all []remedy.Cause) {
+func (c *diagnosis) nodeCauses() (all []facts.Cause) {
 	for _, h := range c.st.Hosts {
 		if h.SSH != facts.OK || c.st.OutOfService(h.Name) {
 			continue
 		}
-		cause := func(kind, text string) remedy.Cause {
-			return remedy.Cause{Kind: kind, Host: h.Name, Text: h.Name + ": " + text}
+		cause := func(kind, text string) facts.Cause {
+			return facts.Cause{Kind: kind, Host: h.Name, Text: h.Name + ": " + text}
 		}
 		if marks := h.NodeFacts.MissingMarks(); h.NodeFacts.LacksRole {
-			all = append(all, cause("node-unmarked", "its Node lacks "+marks+", as after it was deleted and registered again").FixedBy(remedy.Apply))
+			all = append(all, cause("node-unmarked", "its Node lacks "+marks+", as after it was deleted and registered again").FixedBy(facts.Apply))
 		} else if marks != "" {
-			all = append(all, cause("node-unmarked", "its Node lacks "+marks+", so any pod may run beside etcd").FixedBy(remedy.Apply).
+			all = append(all, cause("node-unmarked", "its Node lacks "+marks+", so any pod may run beside etcd").FixedBy(facts.Apply).
 				Noting("If you want that, write taints: [] for this host in the inventory instead."))
 		}
 		if h.KubeProxy != "" && h.KubeProxy != facts.OK {
@@ -323,7 +322,7 @@ var conditionAdvice = map[string]string{
 }
 
 // networkCauses are the faults between components that each work.
-func (c *diagnosis) networkCauses() (all []remedy.Cause) {
+func (c *diagnosis) networkCauses() (all []facts.Cause) {
 	var holders []string
 	for _, h := range c.st.Hosts {
 		if h.HoldsVIP {
@@ -335,25 +334,25 @@ func (c *diagnosis) networkCauses() (all []remedy.Cause) {
 	e := c.st.Endpoint
 	switch {
 	case c.st.Quorum.State == quorum.NoQuorum && !slices.ContainsFunc(c.st.Quorum.Members, func(m quorum.Member) bool { return m.State != quorum.MemberIsolated }):
-		return []remedy.Cause{remedy.Cause{Kind: "network", Component: "etcd", Text: "all etcd members run, but they elect no leader"}.
-			ShownBy(remedy.Preflight, "Let port 2380 pass between the control plane nodes.")}
+		return []facts.Cause{facts.Cause{Kind: "network", Component: "etcd", Text: "all etcd members run, but they elect no leader"}.
+			ShownBy(facts.Preflight, "Let port 2380 pass between the control plane nodes.")}
 	case len(holders) > 1:
-		all = append(all, remedy.Cause{Kind: "vip-split", Text: strings.Join(holders, " and ") + " do not hear each other, and each holds the VIP"}.
-			ShownBy(remedy.Preflight, "Let IP protocol 112 (VRRP) pass between them."))
+		all = append(all, facts.Cause{Kind: "vip-split", Text: strings.Join(holders, " and ") + " do not hear each other, and each holds the VIP"}.
+			ShownBy(facts.Preflight, "Let IP protocol 112 (VRRP) pass between them."))
 	case len(all) == 0 && e.Err != "" && c.servesAPI(""):
-		all = append(all, remedy.Cause{Kind: "endpoint", Text: "no control plane node reaches the endpoint " + e.Address}.
-			ShownBy(remedy.Preflight, "Check the balancer, and the network between it and the control plane nodes."))
+		all = append(all, facts.Cause{Kind: "endpoint", Text: "no control plane node reaches the endpoint " + e.Address}.
+			ShownBy(facts.Preflight, "Check the balancer, and the network between it and the control plane nodes."))
 	}
 	return append(all, c.ipv6VIPCauses()...)
 }
 
 // ipv6VIPCauses names the balancers that hold only one of the two VIPs.
-func (c *diagnosis) ipv6VIPCauses() (all []remedy.Cause) {
+func (c *diagnosis) ipv6VIPCauses() (all []facts.Cause) {
 	for _, h := range c.st.Hosts {
-		switch cause := (remedy.Cause{Kind: "ipv6-vip", Host: h.Name, Text: judge.OneVIPText(h)}); {
+		switch cause := (facts.Cause{Kind: "ipv6-vip", Host: h.Name, Text: judge.OneVIPText(h)}); {
 		case cause.Text == "":
 		case h.HoldsVIP:
-			all = append(all, cause.FixedBy(remedy.Apply))
+			all = append(all, cause.FixedBy(facts.Apply))
 		default:
 			all = append(all, cause.ShownBy(advice.New("ip -6 address"), "Remove that address there. Only keepalived may set it.").OnHost())
 		}
@@ -366,47 +365,47 @@ func (c *diagnosis) servesAPI(name string) bool {
 	return slices.ContainsFunc(c.st.Hosts, func(h facts.Host) bool { return h.APIServer == facts.OK && (name == "" || h.Name == name) })
 }
 
-func (c *diagnosis) podNetworkCauses() []remedy.Cause {
+func (c *diagnosis) podNetworkCauses() []facts.Cause {
 	if c.st.Plugin != nil {
-		return []remedy.Cause{*c.st.Plugin}
+		return []facts.Cause{*c.st.Plugin}
 	}
 	dns := c.st.DNS
 	if dns == nil || dns.Err != "" || len(dns.Problems()) == 0 {
 		return nil
 	}
-	return []remedy.Cause{remedy.Cause{Kind: "pod-network", Text: "the pod network or its DNS is broken: " + dns.Problems()[0]}.FixedBy(remedy.Apply).
+	return []facts.Cause{facts.Cause{Kind: "pod-network", Text: "the pod network or its DNS is broken: " + dns.Problems()[0]}.FixedBy(facts.Apply).
 		Noting("apply restarts the network's pods on those nodes. It names other faults, such as a firewall, and leaves them to you.")}
 }
 
-func (c *diagnosis) backendCauses(h facts.Host) []remedy.Cause {
+func (c *diagnosis) backendCauses(h facts.Host) []facts.Cause {
 	if h.Backend == nil || h.LocalBalancer || c.st.OutOfService(h.Name) {
 		return nil
 	}
-	cause := remedy.Cause{Kind: "backend", Host: h.Name, Component: "haproxy"}
+	cause := facts.Cause{Kind: "backend", Host: h.Name, Component: "haproxy"}
 	for _, s := range h.Backend.Servers {
 		switch {
 		case c.st.OutOfService(s.Name):
 		case !c.st.IsMaster(s.Name):
 			cause.Text = fmt.Sprintf("%s: HAProxy has the backend %s, which the inventory lacks", h.Name, s.Name)
-			return []remedy.Cause{cause.FixedBy(remedy.Apply)}
+			return []facts.Cause{cause.FixedBy(facts.Apply)}
 		case s.AdminDisabled():
 			cause.Text = fmt.Sprintf("%s: HAProxy was told to send no clients to %s, as by an interrupted restart", h.Name, s.Name)
-			return []remedy.Cause{cause.FixedBy(remedy.Apply)}
+			return []facts.Cause{cause.FixedBy(facts.Apply)}
 		case s.State != haproxy.Up && c.servesAPI(s.Name):
 			cause.Kind, cause.Text = "network", fmt.Sprintf("%s: HAProxy does not reach the API server of %s, which works", h.Name, s.Name)
-			return []remedy.Cause{cause.ShownBy(remedy.Preflight, "If the API server has just started, wait a few seconds. Otherwise let port 6443 pass between them.")}
+			return []facts.Cause{cause.ShownBy(facts.Preflight, "If the API server has just started, wait a few seconds. Otherwise let port 6443 pass between them.")}
 		}
 	}
 	for _, master := range c.st.Hosts {
 		if _, there := h.Backend.Server(master.Name); !there && master.Role == inventory.RoleControlPlane {
-			return []remedy.Cause{lacksBackend(h, master.Name)}
+			return []facts.Cause{lacksBackend(h, master.Name)}
 		}
 	}
 	return nil
 }
 
 // uncheckedCauses blames the time limit, if a host that answers has left a check unanswered.
-func (c *diagnosis) uncheckedCauses() []remedy.Cause {
+func (c *diagnosis) uncheckedCauses() []facts.Cause {
 	late := errors.Is(c.st.Extensions.Err, context.DeadlineExceeded) || errors.Is(c.st.DecayErr, context.DeadlineExceeded)
 	for _, h := range c.st.Hosts {
 		late = late || h.SSH == facts.OK && h.Late
@@ -416,5 +415,5 @@ func (c *diagnosis) uncheckedCauses() []remedy.Cause {
 	if !late {
 		return nil
 	}
-	return []remedy.Cause{remedy.Cause{Kind: "unchecked", Text: "some checks got no answer in time"}.NeedingTime()}
+	return []facts.Cause{facts.Cause{Kind: "unchecked", Text: "some checks got no answer in time"}.NeedingTime()}
 }

@@ -7,19 +7,18 @@ import (
 	"github.com/ha-install/ha-install/provision/machine/diagnose"
 	"github.com/ha-install/ha-install/provision/machine/kubehost"
 	"github.com/ha-install/ha-install/provision/report/status/facts"
-	"github.com/ha-install/ha-install/provision/report/status/facts/remedy"
 )
 
-func (d hostDiagnosis) damageCauses() (all []remedy.Cause) {
+func (d hostDiagnosis) damageCauses() (all []facts.Cause) {
 	for _, found := range d.st.DamageOn(d.h) {
 		cause := d.cause(string(diagnose.BadCertificateFile), found.Text)
 		switch {
 		case !found.Needed && !d.hidesHealth(found.File):
 		case found.File == certs.KubeletServer:
 			all = append(all, cause.FixedBy(advice.New(certs.NewKubeletServer)).OnHost().
-				Advising(advice.Say("The kubelet then makes a new one, and ").Run(remedy.Apply).Say(" signs it.")))
+				Advising(advice.Say("The kubelet then makes a new one, and ").Run(facts.Apply).Say(" signs it.")))
 		case found.Renewable():
-			all = append(all, cause.FixedBy(remedy.Renew))
+			all = append(all, cause.FixedBy(facts.Renew))
 		default:
 			all = append(all, cause.ShownBy(advice.New("ls -lR %s", kubehost.PKIDir), "Copy that file from a healthy control plane node.").OnHost())
 		}

@@ -7,15 +7,15 @@ import (
 	"github.com/ha-install/ha-install/provision/base/advice"
 	"github.com/ha-install/ha-install/provision/machine/declared"
 	"github.com/ha-install/ha-install/provision/machine/diagnose"
-	"github.com/ha-install/ha-install/provision/report/status/facts/remedy"
+	"github.com/ha-install/ha-install/provision/report/status/facts"
 )
 
 const whatReplaceDoes = "replace drains the node if it can, and sets its container runtime up anew. The Node and its local volumes stay."
 
 // decayCauses prefers whatever explains a failed sandbox to the failure itself.
-func (d hostDiagnosis) decayCauses() []remedy.Cause {
+func (d hostDiagnosis) decayCauses() []facts.Cause {
 	if i := slices.IndexFunc(d.h.Decay.Gaps, func(g declared.LiveGap) bool { return !g.Harmless }); i >= 0 {
-		return []remedy.Cause{d.cause("node-decayed", d.h.Decay.Gaps[i].Text).FixedBy(remedy.Apply)}
+		return []facts.Cause{d.cause("node-decayed", d.h.Decay.Gaps[i].Text).FixedBy(facts.Apply)}
 	}
 	f := d.h.Decay.Failure
 	if f == nil {
@@ -25,15 +25,15 @@ func (d hostDiagnosis) decayCauses() []remedy.Cause {
 	cause.LastWords = f.Words
 	if i := slices.IndexFunc(d.h.Gaps, stopsSandboxes); i >= 0 {
 		cause.Text += ": " + d.h.Gaps[i].Text
-		return []remedy.Cause{cause.FixedBy(remedy.Apply)}
+		return []facts.Cause{cause.FixedBy(facts.Apply)}
 	}
 	if f.ForeignNetwork {
 		namespace, pod, _ := strings.Cut(f.Pod, "/")
 		describe := advice.New("kubectl -n %s describe pod %s", namespace, pod)
-		return []remedy.Cause{cause.ShownBy(describe, "The pod network's plugin fails. Look at its pod on that Node.")}
+		return []facts.Cause{cause.ShownBy(describe, "The pod network's plugin fails. Look at its pod on that Node.")}
 	}
-	gentler := advice.Say(whatReplaceDoes + " A restart may be enough, which this tries: ").Run(remedy.Apply)
-	return []remedy.Cause{cause.FixedBy(advice.Replace(d.h.Name)).Advising(gentler)}
+	gentler := advice.Say(whatReplaceDoes + " A restart may be enough, which this tries: ").Run(facts.Apply)
+	return []facts.Cause{cause.FixedBy(advice.Replace(d.h.Name)).Advising(gentler)}
 }
 
 // stopsSandboxes matches the items of the declaration that containerd uses for each new pod.
@@ -44,13 +44,13 @@ func stopsSandboxes(g declared.Gap) bool {
 }
 
 // uselessRuntime is for a containerd that runs, and whose log explains nothing.
-func (d hostDiagnosis) uselessRuntime(symptom string) remedy.Cause {
+func (d hostDiagnosis) uselessRuntime(symptom string) facts.Cause {
 	cause := d.cause("not-answering", "containerd does not work: "+symptom).Running(diagnose.Containerd.LogCommand()).OnHost().Uncertain()
 	return cause.Advising(advice.Say("If it has just started, wait a minute. Otherwise read its log. The last resort is ").Run(advice.Replace(d.h.Name)))
 }
 
 // lastResort is the remedy for a crash that has no gentler one.
-func (d hostDiagnosis) lastResort(cause remedy.Cause, f diagnose.Finding) remedy.Cause {
+func (d hostDiagnosis) lastResort(cause facts.Cause, f diagnose.Finding) facts.Cause {
 	const unknown = "ha-install does not know this error. "
 	replace, log := advice.Replace(d.h.Name), f.Component.LogCommand()
 	switch {

@@ -4,18 +4,18 @@ import (
 	"slices"
 
 	"github.com/ha-install/ha-install/provision/base/advice"
-	"github.com/ha-install/ha-install/provision/report/status/facts/remedy"
+	"github.com/ha-install/ha-install/provision/report/status/facts"
 )
 
 // extensionCauses has one cause for each command. A configuration often holds many webhooks.
-func (c *diagnosis) extensionCauses() (all []remedy.Cause) {
+func (c *diagnosis) extensionCauses() (all []facts.Cause) {
 	add := func(kind string, dead extension) {
 		command, removes := dead.Advice()
-		cause := remedy.Cause{Kind: kind, Text: dead.String(), Fixes: removes}.ShownBy(command, "Start the pods behind that Service.")
+		cause := facts.Cause{Kind: kind, Text: dead.String(), Fixes: removes}.ShownBy(command, "Start the pods behind that Service.")
 		if removes {
 			cause = cause.Noting("The command removes what an uninstalled program left behind. If you still need the program, install it again instead.")
 		}
-		if !slices.ContainsFunc(all, func(known remedy.Cause) bool { return known.Command == command }) {
+		if !slices.ContainsFunc(all, func(known facts.Cause) bool { return known.Command == command }) {
 			all = append(all, cause)
 		}
 	}

@@ -10,18 +10,17 @@ import (
 	"github.com/ha-install/ha-install/inventory"
 	"github.com/ha-install/ha-install/provision/base/advice"
 	"github.com/ha-install/ha-install/provision/etcd/quorum"
-	"github.com/ha-install/ha-install/provision/machine/certs/certfiles"
+	"github.com/ha-install/ha-install/provision/machine/certs"
 	"github.com/ha-install/ha-install/provision/machine/diagnose"
 	"github.com/ha-install/ha-install/provision/machine/kubehost"
 	"github.com/ha-install/ha-install/provision/machine/layout"
 	"github.com/ha-install/ha-install/provision/remote/host"
 	"github.com/ha-install/ha-install/provision/report/status/facts"
-	"github.com/ha-install/ha-install/provision/report/status/facts/remedy"
 	"github.com/ha-install/ha-install/provision/report/status/judge"
 	"github.com/ha-install/ha-install/provision/run/gatekeeper"
 )
 
-func (c *diagnosis) hostCauses(role inventory.Role) (all []remedy.Cause) {
+func (c *diagnosis) hostCauses(role inventory.Role) (all []facts.Cause) {
 	for _, h := range c.st.Hosts {
 		if h.Role == role && !c.st.OutOfService(h.Name) {
 			all = append(all, hostDiagnosis{c, h}.causes()...)
@@ -36,53 +35,53 @@ type hostDiagnosis struct {
 	h facts.Host
 }
 
-func (d hostDiagnosis) cause(kind, text string) remedy.Cause {
-	return remedy.Cause{Kind: kind, Host: d.h.Name, Text: d.h.Name + ": " + text}
+func (d hostDiagnosis) cause(kind, text string) facts.Cause {
+	return facts.Cause{Kind: kind, Host: d.h.Name, Text: d.h.Name + ": " + text}
 }
 
 // causes returns what is certain. Only if nothing is, it returns the first thing that fails.
-func (d hostDiagnosis) causes() []remedy.Cause {
+func (d hostDiagnosis) causes() []facts.Cause {
 	if d.h.SSH != facts.OK {
-		return []remedy.Cause{d.unreachable()}
+		return []facts.Cause{d.unreachable()}
 	}
 	if d.h.IsBare() {
-		return []remedy.Cause{d.bare()}
+		return []facts.Cause{d.bare()}
 	}
 	if d.h.APIServer != facts.OK && d.missedRollback() {
-		return []remedy.Cause{d.cause("rollback-missed", "it was away when an interrupted "+d.h.Files.Note.Verb+" was rolled back").FixedBy(remedy.Recover)}
+		return []facts.Cause{d.cause("rollback-missed", "it was away when an interrupted "+d.h.Files.Note.Verb+" was rolled back").FixedBy(facts.Recover)}
 	}
 	if slices.Contains(d.st.Found.StrayHolds, d.h.Name) && len(d.st.Running) == 0 {
-		cause := d.cause("not-installed", "it was stopped by an operation that has ended without it").FixedBy(remedy.Apply)
+		cause := d.cause("not-installed", "it was stopped by an operation that has ended without it").FixedBy(facts.Apply)
 		if d.h.Role == inventory.RoleWorker {
 			cause.Component = string(diagnose.Kubelet)
 		}
-		return []remedy.Cause{cause}
+		return []facts.Cause{cause}
 	}
 	movedMaster := slices.Contains(d.st.Found.Moved, d.h.Name) || d.h.Role == inventory.RoleControlPlane && d.h.NodeFacts.OtherAddress != ""
 	if movedMaster && d.givenUp(d.h.Name) {
-		return []remedy.Cause{d.rejoin(d.cause(string(diagnose.Removed), "it has a new address, and is not a member of etcd"))}
+		return []facts.Cause{d.rejoin(d.cause(string(diagnose.Removed), "it has a new address, and is not a member of etcd"))}
 	}
 	if was := d.h.NodeFacts.OtherAddress; was != "" {
 		if d.h.Files.NoNode && d.h.Role == inventory.RoleWorker { // it has no files that could move
-			return []remedy.Cause{d.cause("not-installed", "it has lost its files, and its Node still has the address "+was).FixedBy(remedy.Apply)}
+			return []facts.Cause{d.cause("not-installed", "it has lost its files, and its Node still has the address "+was).FixedBy(facts.Apply)}
 		}
 		// Only a kubelet that runs can report a new address.
 		if d.h.Kubelet == facts.OK || d.st.Found.Has(gatekeeper.AddressChange) {
-			return []remedy.Cause{d.cause(string(diagnose.AddressGone), "its Node has the address "+was+", and the inventory says "+d.h.Address).FixedBy(remedy.Addresses)}
+			return []facts.Cause{d.cause(string(diagnose.AddressGone), "its Node has the address "+was+", and the inventory says "+d.h.Address).FixedBy(facts.Addresses)}
 		}
 	}
 	if d.h.ForbidsTunnels() {
-		return []remedy.Cause{d.tunnelsForbidden()}
+		return []facts.Cause{d.tunnelsForbidden()}
 	}
 	if m, _ := d.st.Member(d.h.Name); slices.Contains(d.st.Found.MissedRotation, d.h.Name) && m.State == quorum.MemberDead && d.st.Quorum.State.HasQuorum() {
 		lost := slices.Compact(slices.Sorted(slices.Values(append(d.withoutData(), d.h.Name))))
-		return []remedy.Cause{d.cause(string(diagnose.CertificateForeign), "it has CAs that the cluster has replaced").FixedBy(advice.Replace(lost...))}
+		return []facts.Cause{d.cause(string(diagnose.CertificateForeign), "it has CAs that the cluster has replaced").FixedBy(advice.Replace(lost...))}
 	}
-	var sure, vague []remedy.Cause
+	var sure, vague []facts.Cause
 	for _, cause := range slices.Concat(d.damageCauses(), d.certificateCauses(), d.strayCauses(), d.componentCauses(), d.diskCauses(), d.clockCauses(), d.decayCauses()) {
 		if cause.Vague {
 			vague = append(vague, cause)
-		} else if !slices.ContainsFunc(sure, func(known remedy.Cause) bool { return known.Command == cause.Command }) {
+		} else if !slices.ContainsFunc(sure, func(known facts.Cause) bool { return known.Command == cause.Command }) {
 			sure = append(sure, cause)
 		}
 	}
@@ -103,39 +102,39 @@ func (d hostDiagnosis) missedRollback() bool {
 	})
 }
 
-func (d hostDiagnosis) bare() remedy.Cause {
+func (d hostDiagnosis) bare() facts.Cause {
 	if m, _ := d.st.Member(d.h.Name); m.Role == quorum.Voter && m.ID != 0 {
 		return d.rebuildMember(d.cause("data-missing", "it has lost its files, as after a reinstall, but etcd still counts it as a member"))
 	}
 	if !d.st.Quorum.State.HasQuorum() && slices.ContainsFunc(d.st.Hosts, func(h facts.Host) bool { return h.Files.Marker.Established && !h.IsBare() }) {
-		return d.cause("not-installed", "it has no files of the cluster, and cannot join without quorum").FixedBy(remedy.Recover)
+		return d.cause("not-installed", "it has no files of the cluster, and cannot join without quorum").FixedBy(facts.Recover)
 	}
-	return d.cause("not-installed", "it has not joined the cluster").FixedBy(remedy.Apply)
+	return d.cause("not-installed", "it has not joined the cluster").FixedBy(facts.Apply)
 }
 
-func (d hostDiagnosis) tunnelsForbidden() remedy.Cause {
+func (d hostDiagnosis) tunnelsForbidden() facts.Cause {
 	return d.cause("tunnels-forbidden", host.TunnelsForbidden+", so its components could not be checked").
 		ShownBy(advice.New("sshd -T | grep -E 'forwarding|permitopen'"), "They may all work. To check them, "+host.TunnelRemedy+".").OnHost()
 }
 
-func (d hostDiagnosis) certificateCauses() (all []remedy.Cause) {
+func (d hostDiagnosis) certificateCauses() (all []facts.Cause) {
 	if slices.ContainsFunc(d.verdict.Expiring, func(h facts.Host) bool { return h.Name == d.h.Name }) {
-		cause := remedy.Cause{Kind: string(diagnose.CertificateExpired), Host: d.h.Name, Text: judge.ExpiryText(d.h, d.st.At)}
+		cause := facts.Cause{Kind: string(diagnose.CertificateExpired), Host: d.h.Name, Text: judge.ExpiryText(d.h, d.st.At)}
 		if facts.Renewable(d.h.Expires.File) {
-			all = append(all, cause.FixedBy(remedy.Renew))
+			all = append(all, cause.FixedBy(facts.Renew))
 		} else {
 			all = append(all, cause.ShownBy(advice.New("ha-install certs check INVENTORY"), "A CA cannot be renewed. Replace the CA set."))
 		}
 	}
 	if d.st.HasSymptoms(d.h) { // without them the cluster may be using CAs that we do not know of
-		if file, ca := certfiles.Foreign(d.h.PEM); file != "" {
-			all = append(all, d.cause(string(diagnose.CertificateForeign), fmt.Sprintf("%s was not issued by %s", file, ca)).FixedBy(remedy.RenewAll))
+		if file, ca := certs.Foreign(d.h.PEM); file != "" {
+			all = append(all, d.cause(string(diagnose.CertificateForeign), fmt.Sprintf("%s was not issued by %s", file, ca)).FixedBy(facts.RenewAll))
 		}
 	}
 	return all
 }
 
-func (d hostDiagnosis) strayCauses() (all []remedy.Cause) {
+func (d hostDiagnosis) strayCauses() (all []facts.Cause) {
 	for _, file := range d.h.StrayManifests {
 		all = append(all, d.cause("stray-manifest", file+" defines a static pod a second time, and the kubelet may run it instead").
 			FixedBy(advice.New("mv --backup=numbered %s %s", file, path.Dir(kubehost.ManifestDir)+"/")).OnHost())
@@ -143,7 +142,7 @@ func (d hostDiagnosis) strayCauses() (all []remedy.Cause) {
 	return all
 }
 
-func (d hostDiagnosis) diskCauses() (all []remedy.Cause) {
+func (d hostDiagnosis) diskCauses() (all []facts.Cause) {
 	for _, disk := range d.h.Disks {
 		switch {
 		case disk.ReadOnly:
@@ -160,16 +159,16 @@ func (d hostDiagnosis) diskCauses() (all []remedy.Cause) {
 	return all
 }
 
-func (d hostDiagnosis) clockCauses() []remedy.Cause {
+func (d hostDiagnosis) clockCauses() []facts.Cause {
 	if !slices.ContainsFunc(d.verdict.Crossed, func(x quorum.Crossing) bool { return x.Subject == d.h.Name && x.What == judge.ClockOffset && x.Refuses }) {
 		return nil
 	}
-	return []remedy.Cause{d.cause(string(diagnose.Clock), fmt.Sprintf("its clock is %s from this machine's", d.h.Clock)).
+	return []facts.Cause{d.cause(string(diagnose.Clock), fmt.Sprintf("its clock is %s from this machine's", d.h.Clock)).
 		FixedBy(advice.New("timedatectl set-ntp true")).OnHost().Noting("The host needs a time service, such as systemd-timesyncd or chrony.")}
 }
 
 // componentCauses explains each component that has a symptom.
-func (d hostDiagnosis) componentCauses() (all []remedy.Cause) {
+func (d hostDiagnosis) componentCauses() (all []facts.Cause) {
 	for _, component := range facts.AllComponents {
 		symptom := d.st.Symptom(d.h, component)
 		if symptom == "" {
@@ -184,7 +183,7 @@ func (d hostDiagnosis) componentCauses() (all []remedy.Cause) {
 }
 
 // explain returns false if the cause is elsewhere.
-func (d hostDiagnosis) explain(component diagnose.Component, symptom string) (remedy.Cause, bool) {
+func (d hostDiagnosis) explain(component diagnose.Component, symptom string) (facts.Cause, bool) {
 	i := slices.IndexFunc(d.h.Logs.Findings, func(f diagnose.Finding) bool { return f.Component == component })
 	m, _ := d.st.Member(d.h.Name)
 	switch {
@@ -202,7 +201,7 @@ func (d hostDiagnosis) explain(component diagnose.Component, symptom string) (re
 	case f.Kind == diagnose.Dependency && component == diagnose.Kubelet && d.h.Containerd == "" && !d.st.Adopted: // containerd has no unit
 		return d.notInstalled(f), true
 	case f.Kind == diagnose.Dependency:
-		return remedy.Cause{}, false
+		return facts.Cause{}, false
 	case f.Kind != "":
 		return d.remedy(cause, f), true
 	case !f.Running && !component.IsPod():
@@ -215,7 +214,7 @@ func (d hostDiagnosis) explain(component diagnose.Component, symptom string) (re
 
 // stopped leaves three units to apply: keepalived, whose settings may be about to change, the kubelet
 // of a host that may have to join first, and an HAProxy that may lack a file.
-func (d hostDiagnosis) stopped(unit diagnose.Component) remedy.Cause {
+func (d hostDiagnosis) stopped(unit diagnose.Component) facts.Cause {
 	cause := d.cause("stopped", string(unit)+" is stopped")
 	if m, _ := d.st.Member(d.h.Name); unit == diagnose.Kubelet && m.State == quorum.MemberAbsent && d.h.Files.Marker.Established && d.st.Quorum.State.HasQuorum() {
 		return d.rejoin(d.cause(string(diagnose.Removed), "it is stopped, and not a member of etcd"))
@@ -225,42 +224,42 @@ func (d hostDiagnosis) stopped(unit diagnose.Component) remedy.Cause {
 	}
 	mustJoin := d.h.Node == facts.NodeMissing || d.h.Files.NoNode
 	if unit == diagnose.Keepalived || unit == diagnose.Kubelet && mustJoin || unit == diagnose.HAProxy && len(d.h.Gaps) > 0 {
-		return cause.FixedBy(remedy.Apply)
+		return cause.FixedBy(facts.Apply)
 	}
 	return cause.FixedBy(advice.New("systemctl enable --now %s", string(unit))).OnHost()
 }
 
-func (d hostDiagnosis) notInstalled(f diagnose.Finding) remedy.Cause {
+func (d hostDiagnosis) notInstalled(f diagnose.Finding) facts.Cause {
 	m, listed := d.st.Member(d.h.Name)
 	if !f.Component.IsPod() || listed && m.Role != quorum.Voter {
-		return d.cause("not-installed", "it has not been set up completely").FixedBy(remedy.Apply)
+		return d.cause("not-installed", "it has not been set up completely").FixedBy(facts.Apply)
 	}
 	return d.rewriteManifests(d.cause("manifest-missing", "the manifest of "+string(f.Component)+" is missing from "+kubehost.ManifestDir))
 }
 
 // silent explains a component that runs and complains of nothing, by its symptom.
-func (d hostDiagnosis) silent(f diagnose.Finding, symptom string) (remedy.Cause, bool) {
+func (d hostDiagnosis) silent(f diagnose.Finding, symptom string) (facts.Cause, bool) {
 	m, _ := d.st.Member(d.h.Name)
 	quorate := d.st.Quorum.State.HasQuorum()
 	switch {
 	case f.Component == diagnose.Containerd && f.Running:
 		return d.uselessRuntime(symptom), true
 	case f.Component == diagnose.Kubelet && symptom == facts.NodeMissing:
-		return d.cause("node-missing", "its Node was deleted, or the host has not joined yet").FixedBy(remedy.Apply), true
+		return d.cause("node-missing", "its Node was deleted, or the host has not joined yet").FixedBy(facts.Apply), true
 	case f.Component == diagnose.Kubelet && d.h.NodeFacts.LacksNetwork:
-		return d.cause("pod-network", "its Node has no pod network").FixedBy(remedy.Apply).Uncertain(), true
+		return d.cause("pod-network", "its Node has no pod network").FixedBy(facts.Apply).Uncertain(), true
 	case f.Component == diagnose.Kubelet && symptom == d.h.Node:
 		return d.cause("node-not-ready", "its Node is "+symptom).ShownBy(advice.New("kubectl describe node %s", d.h.Name), "Its conditions and events say more.").Uncertain(), true
 	case f.Component == diagnose.Etcd && m.State == quorum.MemberAlarm, f.Component.IsPod() && d.hasAlarm(quorum.KindNoSpace):
-		return remedy.Cause{}, false
+		return facts.Cause{}, false
 	case f.Component == diagnose.Etcd && m.State == quorum.MemberAbsent:
 		return d.rejoin(d.cause(string(diagnose.Removed), "it is not a member of etcd")), true
 	case f.Component == diagnose.Etcd && m.State == quorum.MemberIsolated && quorate:
-		return d.cause("network", "its etcd runs, but is cut off from the other members").ShownBy(remedy.Preflight, "Let port 2380 pass between the control plane nodes."), true
+		return d.cause("network", "its etcd runs, but is cut off from the other members").ShownBy(facts.Preflight, "Let port 2380 pass between the control plane nodes."), true
 	case f.Component == diagnose.Etcd && m.State == quorum.MemberForeign && quorate:
 		return d.rejoin(d.cause(string(diagnose.Removed), "its etcd has the data of another cluster, as from before a restore")), true
 	case f.Component.IsPod() && !quorate:
-		return remedy.Cause{}, false
+		return facts.Cause{}, false
 	}
 	cause := d.cause("not-answering", fmt.Sprintf("%s does not work: %s", f.Component, symptom)).
 		ShownBy(f.Component.LogCommand(), "If it has just started, wait a minute. Otherwise read its log.").OnHost().Uncertain()
@@ -271,7 +270,7 @@ func (d hostDiagnosis) silent(f diagnose.Finding, symptom string) (remedy.Cause,
 }
 
 // remedy gives a cause the command for what the component has said.
-func (d hostDiagnosis) remedy(cause remedy.Cause, f diagnose.Finding) remedy.Cause {
+func (d hostDiagnosis) remedy(cause facts.Cause, f diagnose.Finding) facts.Cause {
 	master := d.h.Role == inventory.RoleControlPlane
 	switch f.Kind {
 	case diagnose.LogOutOfRange, diagnose.DamagedData:
@@ -279,21 +278,21 @@ func (d hostDiagnosis) remedy(cause remedy.Cause, f diagnose.Finding) remedy.Cau
 	case diagnose.Removed:
 		return d.rejoin(cause)
 	case diagnose.DiskFull:
-		full := cmp.Or(append(d.diskCauses(), remedy.Cause{}.ShownBy(advice.New("df -h; df -i"), "Free space there."))...)
+		full := cmp.Or(append(d.diskCauses(), facts.Cause{}.ShownBy(advice.New("df -h; df -i"), "Free space there."))...)
 		return cause.Running(full.Command).Advising(full.Note).OnHost()
 	case diagnose.CertificateExpired:
-		return cause.FixedBy(remedy.Renew)
+		return cause.FixedBy(facts.Renew)
 	case diagnose.CertificateForeign, diagnose.BadCertificateFile:
 		switch {
 		case f.Component == diagnose.Kubelet && !master:
-			return cause.FixedBy(remedy.Apply).
-				Advising(advice.Say("That helps a worker that missed a rotation of the CAs. For any other, run: ").Run(remedy.RenewAll))
+			return cause.FixedBy(facts.Apply).
+				Advising(advice.Say("That helps a worker that missed a rotation of the CAs. For any other, run: ").Run(facts.RenewAll))
 		case f.Component == diagnose.HAProxy:
-			return cause.FixedBy(remedy.Apply)
+			return cause.FixedBy(facts.Apply)
 		case f.Kind == diagnose.BadCertificateFile:
-			return cause.FixedBy(remedy.Renew)
+			return cause.FixedBy(facts.Renew)
 		}
-		return cause.FixedBy(remedy.RenewAll)
+		return cause.FixedBy(facts.RenewAll)
 	case diagnose.Clock:
 		return cause.ShownBy(advice.New("timedatectl"), "Set the clock of this host, or of the host that issued the certificate.").OnHost()
 	case diagnose.PortInUse:
@@ -303,12 +302,12 @@ func (d hostDiagnosis) remedy(cause remedy.Cause, f diagnose.Finding) remedy.Cau
 		}
 		return cause.ShownBy(advice.New("ss -ltnp"), "Stop the program that has the port.").OnHost()
 	case diagnose.AddressGone:
-		return cause.FixedBy(remedy.Addresses).Noting("First write its new address into the inventory.")
+		return cause.FixedBy(facts.Addresses).Noting("First write its new address into the inventory.")
 	case diagnose.Swap:
 		return cause.FixedBy(advice.New("swapoff -a && systemctl mask swap.target")).OnHost().
 			Noting("Preflight names anything else that turns swap on at the next boot.")
 	case diagnose.MissingImage, diagnose.MissingProgram:
-		return cause.FixedBy(remedy.Apply).Noting("If a manifest names a wrong image, correct the manifest instead.")
+		return cause.FixedBy(facts.Apply).Noting("If a manifest names a wrong image, correct the manifest instead.")
 	case diagnose.OutOfMemory:
 		return d.outOfMemory(cause, f.Component)
 	case diagnose.BadConfig:
@@ -326,7 +325,7 @@ func unitOf(c diagnose.Component) string {
 	return string(c)
 }
 
-func (d hostDiagnosis) reconfigure(cause remedy.Cause, f diagnose.Finding) remedy.Cause {
+func (d hostDiagnosis) reconfigure(cause facts.Cause, f diagnose.Finding) facts.Cause {
 	switch {
 	case f.Component.IsPod():
 		return d.rewriteManifests(cause)
@@ -338,12 +337,12 @@ func (d hostDiagnosis) reconfigure(cause remedy.Cause, f diagnose.Finding) remed
 	case d.st.Adopted && f.Component == diagnose.Containerd:
 		return cause.ShownBy(advice.New("containerd config dump"), "Correct /etc/containerd/config.toml.").OnHost()
 	}
-	return cause.FixedBy(remedy.Apply)
+	return cause.FixedBy(facts.Apply)
 }
 
 // rewriteManifests has upgrade write the manifests again, which it does only while all other
 // control plane nodes work.
-func (d hostDiagnosis) rewriteManifests(cause remedy.Cause) remedy.Cause {
+func (d hostDiagnosis) rewriteManifests(cause facts.Cause) facts.Cause {
 	others := 0
 	for _, h := range d.st.Hosts {
 		if h.Role != inventory.RoleControlPlane || h.Name == d.h.Name {
@@ -362,9 +361,9 @@ func (d hostDiagnosis) rewriteManifests(cause remedy.Cause) remedy.Cause {
 
 // rebuildMember is the remedy for a member whose data is of no more use. replace needs quorum, and
 // must be given all such members at once.
-func (d hostDiagnosis) rebuildMember(cause remedy.Cause) remedy.Cause {
+func (d hostDiagnosis) rebuildMember(cause facts.Cause) facts.Cause {
 	if !d.st.Quorum.State.HasQuorum() {
-		return cause.FixedBy(remedy.Recover)
+		return cause.FixedBy(facts.Recover)
 	}
 	return cause.FixedBy(advice.Replace(d.withoutData()...))
 }
@@ -380,10 +379,10 @@ func (d hostDiagnosis) withoutData() (lost []string) {
 }
 
 // rejoin is the remedy for a control plane node whose etcd is not a member of the cluster.
-func (d hostDiagnosis) rejoin(cause remedy.Cause) remedy.Cause {
+func (d hostDiagnosis) rejoin(cause facts.Cause) facts.Cause {
 	switch m, _ := d.st.Member(d.h.Name); {
 	case !d.st.Quorum.State.HasQuorum():
-		return cause.ShownBy(remedy.PlanRecover, "The plan shows which data each control plane node has.")
+		return cause.ShownBy(facts.PlanRecover, "The plan shows which data each control plane node has.")
 	case m.Role != quorum.NoRole:
 		return cause.FixedBy(advice.Replace(d.h.Name))
 	}

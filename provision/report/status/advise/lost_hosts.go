@@ -9,13 +9,12 @@ import (
 	"github.com/ha-install/ha-install/provision/base/advice"
 	"github.com/ha-install/ha-install/provision/etcd/quorum"
 	"github.com/ha-install/ha-install/provision/report/status/facts"
-	"github.com/ha-install/ha-install/provision/report/status/facts/remedy"
 	"github.com/ha-install/ha-install/provision/run/gatekeeper"
 )
 
 // unreachable gives every host that does not answer the same way out, since a command needs all hosts
 // that it is not told about.
-func (d hostDiagnosis) unreachable() remedy.Cause {
+func (d hostDiagnosis) unreachable() facts.Cause {
 	note := "Power it on, or restore its SSH access. If it has a new address, write that into the inventory and run migrate addresses."
 	if !d.st.Quorum.State.HasQuorum() && d.h.Role == inventory.RoleControlPlane {
 		note += " Nothing is lost if it was only off."
@@ -34,7 +33,7 @@ func (d hostDiagnosis) unreachable() remedy.Cause {
 		}
 		way = way.Say(", and then")
 	}
-	return d.cause("host-unreachable", "it does not answer over SSH").Running(remedy.Preflight).Advising(way.Say(": ").Run(command))
+	return d.cause("host-unreachable", "it does not answer over SSH").Running(facts.Preflight).Advising(way.Say(": ").Run(command))
 }
 
 // away returns the hosts with these roles that do not answer.
@@ -59,11 +58,11 @@ func (d hostDiagnosis) withoutLostHosts() (unlist []string, command advice.Comma
 	case d.st.Found.Has(gatekeeper.Reset):
 		return slices.Concat(masters, workers, balancers), advice.New("ha-install reset INVENTORY")
 	case !slices.ContainsFunc(d.st.Hosts, func(h facts.Host) bool { return h.Role == inventory.RoleControlPlane && !h.IsBare() }):
-		return slices.Concat(workers, balancers), remedy.Status // there is no cluster to take them out of
+		return slices.Concat(workers, balancers), facts.Status // there is no cluster to take them out of
 	case !d.st.Quorum.State.HasQuorum() && !restores, restores && len(masters) > 0:
-		return balancers, remedy.PlanRecover
+		return balancers, facts.PlanRecover
 	case restores: // nothing can remove a Node until it has finished
-		return slices.Concat(workers, balancers), remedy.Status
+		return slices.Concat(workers, balancers), facts.Status
 	case len(masters) > 0 && (!d.hasRoomFor(len(masters)) || d.hasSickVoter()):
 		return balancers, advice.New("ha-install remove --dead INVENTORY %s", slices.Concat(masters, workers)...)
 	case len(masters)+len(emptied) > 0:
@@ -71,9 +70,9 @@ func (d hostDiagnosis) withoutLostHosts() (unlist []string, command advice.Comma
 	case len(workers) > 0:
 		return balancers, advice.New("ha-install remove --dead INVENTORY %s", workers...)
 	case len(d.interruptedCause()) > 0: // apply would refuse
-		return balancers, remedy.Status
+		return balancers, facts.Status
 	}
-	return balancers, remedy.Apply
+	return balancers, facts.Apply
 }
 
 // takenOut returns those of the masters that a cluster with enough others has neither as a member nor as a Node.

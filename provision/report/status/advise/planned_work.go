@@ -10,28 +10,27 @@ import (
 	"github.com/ha-install/ha-install/provision/machine/diagnose"
 	"github.com/ha-install/ha-install/provision/remote/host"
 	"github.com/ha-install/ha-install/provision/report/status/facts"
-	"github.com/ha-install/ha-install/provision/report/status/facts/remedy"
 	"github.com/ha-install/ha-install/provision/run/gatekeeper"
 )
 
 // withPlannedWork adds what an operator did to the machines: new addresses, a shutdown or maintenance.
-func (c *diagnosis) withPlannedWork(faults []remedy.Cause) []remedy.Cause {
+func (c *diagnosis) withPlannedWork(faults []facts.Cause) []facts.Cause {
 	if len(c.st.Running) > 0 {
 		return faults
 	}
 	if moved := c.addressCause(); moved != nil { // nearly every other symptom follows from it
-		return append(moved, slices.DeleteFunc(faults, func(f remedy.Cause) bool {
+		return append(moved, slices.DeleteFunc(faults, func(f facts.Cause) bool {
 			return f.Kind != "etcd-quota" && (f.Kind != "host-unreachable" || c.keyMoved(f.Host))
 		})...)
 	}
-	var first, last []remedy.Cause
+	var first, last []facts.Cause
 	for _, h := range c.st.Hosts {
 		a, out := c.st.Found.AbsenceOf(h.Name)
 		if !out {
 			continue
 		}
 		const afterwards = "Run that when the work is done."
-		cause := remedy.Cause{Kind: "out-of-service", Host: h.Name, Text: a.String(), Fixes: h.SSH == facts.OK}.ShownBy(a.Command(), afterwards)
+		cause := facts.Cause{Kind: "out-of-service", Host: h.Name, Text: a.String(), Fixes: h.SSH == facts.OK}.ShownBy(a.Command(), afterwards)
 		if h.SSH != facts.OK {
 			cause = cause.Advising(cause.Note.Say(" ").Then(hostDiagnosis{c, h}.unreachable().Note))
 		}
@@ -59,19 +58,19 @@ func (c *diagnosis) keyMoved(name string) bool {
 }
 
 // addressCause recognizes an inventory that has the hosts' new addresses.
-func (c *diagnosis) addressCause() []remedy.Cause {
-	cause := remedy.Cause{Kind: string(diagnose.AddressGone)}
+func (c *diagnosis) addressCause() []facts.Cause {
+	cause := facts.Cause{Kind: string(diagnose.AddressGone)}
 	if moved := slices.DeleteFunc(c.away(inventory.RoleControlPlane, inventory.RoleLoadBalancer, inventory.RoleWorker), func(name string) bool { return !c.keyMoved(name) }); len(moved) > 0 {
 		cause.Text = strings.Join(moved, ", ") + ": the host key " + host.KnownElsewhere
-		return []remedy.Cause{cause.ShownBy(advice.New("ha-install migrate addresses --plan --from OLD_INVENTORY INVENTORY"), "If the hosts have moved, that verifies their keys against the old addresses. Otherwise correct the inventory.")}
+		return []facts.Cause{cause.ShownBy(advice.New("ha-install migrate addresses --plan --from OLD_INVENTORY INVENTORY"), "If the hosts have moved, that verifies their keys against the old addresses. Otherwise correct the inventory.")}
 	}
 	for _, f := range c.st.Found.Findings {
 		if f.State == gatekeeper.OtherAddresses && c.memberHasMoved() || f.State == gatekeeper.AddressChange {
 			cause.Text = f.What
 			if f.State == gatekeeper.AddressChange { // a reset may have overtaken it
-				return []remedy.Cause{cause.FixedBy(f.Command)}
+				return []facts.Cause{cause.FixedBy(f.Command)}
 			}
-			return []remedy.Cause{cause.FixedBy(remedy.Addresses)}
+			return []facts.Cause{cause.FixedBy(facts.Addresses)}
 		}
 	}
 	return nil
@@ -98,22 +97,22 @@ func (c *diagnosis) halfShutDown() bool {
 }
 
 // silenceCause explains hosts that do not answer by a shutdown. Without any answer, nothing tells that from a move.
-func (c *diagnosis) silenceCause() []remedy.Cause {
+func (c *diagnosis) silenceCause() []facts.Cause {
 	switch away := c.away(inventory.RoleControlPlane, inventory.RoleLoadBalancer, inventory.RoleWorker); {
 	case c.st.Found.Has(gatekeeper.Shutdown) && c.halfShutDown():
-		command := remedy.Start
+		command := facts.Start
 		if len(away) > 0 {
 			command = advice.New("ha-install start INVENTORY --leave-out %s", strings.Join(away, ","))
 		}
-		return []remedy.Cause{remedy.Cause{Kind: "shut-down", Text: "a shutdown was interrupted after it had stopped masters"}.FixedBy(command).
+		return []facts.Cause{facts.Cause{Kind: "shut-down", Text: "a shutdown was interrupted after it had stopped masters"}.FixedBy(command).
 			Advising(advice.Say("First power on the hosts that are off. To finish the shutdown instead: ").Run(advice.New("ha-install shutdown INVENTORY")))}
 	case len(away) > 0 && c.st.Found.Has(gatekeeper.Shutdown):
-		return []remedy.Cause{remedy.Cause{Kind: "shut-down", Text: "the cluster was shut down, and not all hosts are on again"}.ShownBy(remedy.Start, "Power them on. The command waits for them.")}
+		return []facts.Cause{facts.Cause{Kind: "shut-down", Text: "the cluster was shut down, and not all hosts are on again"}.ShownBy(facts.Start, "Power them on. The command waits for them.")}
 	case len(away) == len(c.st.Hosts):
-		note := advice.Say("Check this machine's network. After a shutdown, power the hosts on and run: ").Run(remedy.Start).
+		note := advice.Say("Check this machine's network. After a shutdown, power the hosts on and run: ").Run(facts.Start).
 			Say(". If they have new addresses, write those into a copy of the inventory and run: ").
 			Run(advice.New("ha-install migrate addresses --from INVENTORY COPY"))
-		return []remedy.Cause{remedy.Cause{Kind: "all-silent", Text: "no host answers"}.Running(remedy.Preflight).Advising(note)}
+		return []facts.Cause{facts.Cause{Kind: "all-silent", Text: "no host answers"}.Running(facts.Preflight).Advising(note)}
 	}
 	return nil
 }

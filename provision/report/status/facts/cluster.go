@@ -7,13 +7,12 @@ import (
 	"github.com/ha-install/ha-install/inventory"
 	"github.com/ha-install/ha-install/provision/backup/schedule"
 	"github.com/ha-install/ha-install/provision/base/units"
-	"github.com/ha-install/ha-install/provision/check/drift/handedit"
+	"github.com/ha-install/ha-install/provision/check/drift"
 	"github.com/ha-install/ha-install/provision/etcd/quorum"
 	"github.com/ha-install/ha-install/provision/kube/admission"
 	"github.com/ha-install/ha-install/provision/kube/clusterdns"
 	"github.com/ha-install/ha-install/provision/kube/unlisted"
 	"github.com/ha-install/ha-install/provision/remote/host"
-	"github.com/ha-install/ha-install/provision/report/status/facts/remedy"
 	"github.com/ha-install/ha-install/provision/run/gatekeeper"
 	"github.com/ha-install/ha-install/provision/step/addons"
 )
@@ -43,13 +42,13 @@ type Details struct {
 	Limit          time.Duration     // of this round
 	Adopted        bool
 	Unlisted       unlisted.Nodes
-	Edits          []handedit.Finding // of ConfigMaps
+	Edits          []drift.Finding // of ConfigMaps
 	LockedOut      bool
 	NoRoomForPods  bool
 	Cordons        Cordons
 	Found          gatekeeper.Found
 	Extensions     Extensions
-	Plugin         *remedy.Cause // what is wrong with the agents of the pod network
+	Plugin         *Cause // what is wrong with the agents of the pod network
 	LacksKubeProxy bool
 	DecayErr       error // why it is not known whether the nodes can start pods
 }

@@ -5,9 +5,7 @@ import (
 
 	"github.com/ha-install/ha-install/provision/etcd/quorum"
 	"github.com/ha-install/ha-install/provision/machine/certs"
-	"github.com/ha-install/ha-install/provision/machine/certs/certfiles"
 	"github.com/ha-install/ha-install/provision/machine/kubehost"
-	"github.com/ha-install/ha-install/provision/report/status/facts/remedy"
 )
 
 // Renewable reports whether a certificate can be renewed. CA certificates cannot.
@@ -23,7 +21,7 @@ type Damage struct {
 
 // ListDamage adds the CAs that the master lacks. It is empty for a master without any CA, which has
 // yet to join or has lost all its files: other causes name that.
-func ListDamage(d certfiles.Damaged, hasCA func(file string) bool) (all []Damage) {
+func ListDamage(d certs.Damage, hasCA func(file string) bool) (all []Damage) {
 	const broken = " is missing or damaged"
 	for _, ca := range certs.CAs {
 		if !hasCA(ca.Path) {
@@ -34,7 +32,7 @@ func ListDamage(d certfiles.Damaged, hasCA func(file string) bool) (all []Damage
 		return nil
 	}
 	for _, key := range d.SharedKeys {
-		all = append(all, Damage{key, key + broken, certfiles.IsLoaded(key)})
+		all = append(all, Damage{key, key + broken, certs.IsLoaded(key)})
 	}
 	for _, f := range d.Leaves {
 		all = append(all, Damage{f.Path, f.Path + " or its key" + broken, f.Process != ""})
@@ -44,13 +42,13 @@ func ListDamage(d certfiles.Damaged, hasCA func(file string) bool) (all []Damage
 
 // Renewable reports whether a renewal replaces the file.
 func (d Damage) Renewable() bool {
-	return !certfiles.IsShared(d.File) && Renewable(d.File)
+	return !certs.IsShared(d.File) && Renewable(d.File)
 }
 
 // WithRemedy returns the text, followed by what to do.
 func (d Damage) WithRemedy() string {
 	if d.Renewable() {
-		return d.Text + ": run " + remedy.Renew.String()
+		return d.Text + ": run " + Renew.String()
 	}
 	return d.Text + ": copy it from another control plane node"
 }
@@ -58,9 +56,9 @@ func (d Damage) WithRemedy() string {
 // DamageOn lists the damaged credentials of a host.
 func (st *Cluster) DamageOn(h Host) (all []Damage) {
 	if m, _ := st.Member(h.Name); m.Role == quorum.Voter {
-		all = ListDamage(h.Damaged, func(file string) bool { return certfiles.HasCertificate(h.PEM[file]) })
+		all = ListDamage(h.Damaged, func(file string) bool { return certs.HasCertificate(h.PEM[file]) })
 	}
-	if content, there := h.PEM[certs.KubeletClient]; there && !certfiles.HasCertificate(content) {
+	if content, there := h.PEM[certs.KubeletClient]; there && !certs.HasCertificate(content) {
 		all = append(all, Damage{certs.KubeletClient, certs.KubeletClient + " is damaged", true})
 	}
 	for _, file := range h.DamagedForKubelet {

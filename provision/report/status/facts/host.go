@@ -12,9 +12,9 @@ import (
 	"github.com/ha-install/ha-install/provision/backup/restorable"
 	"github.com/ha-install/ha-install/provision/backup/schedule"
 	"github.com/ha-install/ha-install/provision/base/units"
-	"github.com/ha-install/ha-install/provision/check/drift/handedit"
+	"github.com/ha-install/ha-install/provision/check/drift"
 	"github.com/ha-install/ha-install/provision/check/preflight"
-	"github.com/ha-install/ha-install/provision/machine/certs/certfiles"
+	"github.com/ha-install/ha-install/provision/machine/certs"
 	"github.com/ha-install/ha-install/provision/machine/declared"
 	"github.com/ha-install/ha-install/provision/machine/diagnose"
 	"github.com/ha-install/ha-install/provision/machine/haproxy"
@@ -81,9 +81,9 @@ type HostDetails struct {
 	Gaps     []declared.Gap
 	Live     declared.Live
 	Decay    decay.Finding
-	Edits    []handedit.Finding
+	Edits    []drift.Finding
 	PEM      map[string][]byte // certificates, by file
-	Damaged  certfiles.Damaged
+	Damaged  certs.Damage
 	// DamagedForKubelet lists the certificates that the kubelet must load, and that do not parse.
 	DamagedForKubelet []string
 	NodeFacts         NodeFacts

@@ -2,7 +2,6 @@ package judge
 
 import (
 	"github.com/ha-install/ha-install/provision/report/status/facts"
-	"github.com/ha-install/ha-install/provision/report/status/facts/remedy"
 )
 
 // decay reports what keeps a node's pods from starting or from working, although its daemons run.
@@ -10,7 +9,7 @@ func (c *evaluation) decay() {
 	for _, h := range c.st.Hosts {
 		for _, g := range h.Decay.Gaps {
 			if g.Harmless {
-				c.warn("%s: %s; run %s", h.Name, g.Text, remedy.Apply)
+				c.warn("%s: %s; run %s", h.Name, g.Text, facts.Apply)
 			} else {
 				c.problem("%s: %s", h.Name, g.Text)
 			}

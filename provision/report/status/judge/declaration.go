@@ -7,7 +7,7 @@ import (
 	"strings"
 
 	"github.com/ha-install/ha-install/inventory"
-	"github.com/ha-install/ha-install/provision/check/drift/handedit"
+	"github.com/ha-install/ha-install/provision/check/drift"
 	"github.com/ha-install/ha-install/provision/etcd/quorum"
 	"github.com/ha-install/ha-install/provision/machine/declared"
 	"github.com/ha-install/ha-install/provision/machine/kubehost"
@@ -92,7 +92,7 @@ func (c *evaluation) keepsMastersOut(g declared.Gap) bool {
 	})
 }
 
-func (c *evaluation) undoneByUpgrade(edits []handedit.Finding) (texts []string) {
+func (c *evaluation) undoneByUpgrade(edits []drift.Finding) (texts []string) {
 	if inMotion(c.st.Found) || c.st.Found.Superseded != nil {
 		return nil
 	}

@@ -8,7 +8,6 @@ import (
 	"github.com/ha-install/ha-install/inventory"
 	"github.com/ha-install/ha-install/provision/machine/haproxy"
 	"github.com/ha-install/ha-install/provision/report/status/facts"
-	"github.com/ha-install/ha-install/provision/report/status/facts/remedy"
 )
 
 // localFault is one fault of local balancers. Hundreds of nodes may share it.
@@ -85,9 +84,9 @@ func (c *evaluation) localBalancers() {
 	c.LocalFaults = c.localFaults()
 	for _, f := range c.LocalFaults {
 		if f.Stale {
-			c.problem("%s; `%s` updates it", f, remedy.Apply)
+			c.problem("%s; `%s` updates it", f, facts.Apply)
 		} else {
-			c.problem("%s; if its API server is healthy, `%s` checks the network between them", f, remedy.Preflight)
+			c.problem("%s; if its API server is healthy, `%s` checks the network between them", f, facts.Preflight)
 		}
 	}
 }

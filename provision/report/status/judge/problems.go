@@ -13,7 +13,6 @@ import (
 	"github.com/ha-install/ha-install/provision/kube"
 	"github.com/ha-install/ha-install/provision/machine/kubehost"
 	"github.com/ha-install/ha-install/provision/report/status/facts"
-	"github.com/ha-install/ha-install/provision/report/status/facts/remedy"
 	"github.com/ha-install/ha-install/provision/step/balancer"
 )
 
@@ -72,7 +71,7 @@ func Cluster(st *facts.Cluster) Verdict {
 	c.extensions()
 	c.addons()
 	if st.NoRoomForPods {
-		c.warn("no Node accepts ordinary pods, so they stay Pending; add a worker, or give the masters the line \"taints: []\" in the inventory, and run %s", remedy.Apply)
+		c.warn("no Node accepts ordinary pods, so they stay Pending; add a worker, or give the masters the line \"taints: []\" in the inventory, and run %s", facts.Apply)
 	}
 	if len(st.Unlisted) > 0 {
 		c.warn("the cluster has Nodes that the inventory lacks, and they were not checked: %s", st.Unlisted)
@@ -198,7 +197,7 @@ func (c *evaluation) certificates(h facts.Host) {
 		Text: ExpiryText(h, c.st.At),
 	}
 	if facts.Renewable(first.File) {
-		x.Text += ": run " + remedy.Renew.String()
+		x.Text += ": run " + facts.Renew.String()
 	}
 	if x.Refuses {
 		c.Expiring = append(c.Expiring, h)

@@ -7,7 +7,6 @@ import (
 
 	"github.com/ha-install/ha-install/provision/machine/certs"
 	"github.com/ha-install/ha-install/provision/report/status/facts"
-	"github.com/ha-install/ha-install/provision/report/status/facts/remedy"
 	"github.com/ha-install/ha-install/templates"
 )
 
@@ -34,7 +33,7 @@ func (c *evaluation) renewals() {
 		}
 	}
 	if len(kubelets) > 0 {
-		c.warn("the serving certificates of kubelets expire, and do not renew themselves (%s): run %s", strings.Join(kubelets, ", "), remedy.Renew)
+		c.warn("the serving certificates of kubelets expire, and do not renew themselves (%s): run %s", strings.Join(kubelets, ", "), facts.Renew)
 	}
 }
 

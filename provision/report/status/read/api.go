@@ -12,12 +12,11 @@ import (
 
 	"github.com/ha-install/ha-install/inventory"
 	"github.com/ha-install/ha-install/provision/base/parallel"
-	"github.com/ha-install/ha-install/provision/check/drift/handedit"
+	"github.com/ha-install/ha-install/provision/check/drift"
 	"github.com/ha-install/ha-install/provision/kube"
 	"github.com/ha-install/ha-install/provision/kube/admission"
 	"github.com/ha-install/ha-install/provision/kube/clusterdns"
 	"github.com/ha-install/ha-install/provision/kube/netpolicy"
-	"github.com/ha-install/ha-install/provision/kube/podstate"
 	"github.com/ha-install/ha-install/provision/report/status/facts"
 	"github.com/ha-install/ha-install/provision/run/gatekeeper"
 	"github.com/ha-install/ha-install/provision/run/session"
@@ -126,7 +125,7 @@ func (a apiState) staticPodsOn(node string) (states map[string]string) {
 			if states == nil {
 				states = map[string]string{}
 			}
-			states[p.Labels["component"]] = podstate.Of(p).State
+			states[p.Labels["component"]] = kube.JudgePod(p).State
 		}
 	}
 	return states
@@ -148,8 +147,8 @@ func APIServerStatus(ctx context.Context, s *session.Session, ih inventory.Host,
 }
 
 // editedConfigMaps passes over one that it cannot read: a cluster may do without kube-proxy, and other checks judge the API.
-func editedConfigMaps(ctx context.Context, client *kube.Client, configs *handedit.Configs) []handedit.Finding {
-	found := parallel.Map([]node.ComponentConfig{node.KubeletConfigMap, node.KubeProxyConfigMap}, func(m node.ComponentConfig) []handedit.Finding {
+func editedConfigMaps(ctx context.Context, client *kube.Client, configs *drift.Configs) []drift.Finding {
+	found := parallel.Map([]node.ComponentConfig{node.KubeletConfigMap, node.KubeProxyConfigMap}, func(m node.ComponentConfig) []drift.Finding {
 		if cm, err := client.CoreV1().ConfigMaps(metav1.NamespaceSystem).Get(ctx, m.ConfigMap, metav1.GetOptions{}); err == nil {
 			return configs.Beyond("the ConfigMap "+m.ConfigMap, m.Group, []byte(cm.Data[m.Key]))
 		}

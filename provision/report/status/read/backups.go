@@ -11,7 +11,7 @@ import (
 	"github.com/ha-install/ha-install/provision/backup/copies"
 	"github.com/ha-install/ha-install/provision/backup/schedule"
 	"github.com/ha-install/ha-install/provision/base/parallel"
-	"github.com/ha-install/ha-install/provision/machine/system/hostio"
+	"github.com/ha-install/ha-install/provision/machine/system"
 	"github.com/ha-install/ha-install/provision/remote/host"
 	"github.com/ha-install/ha-install/provision/remote/look"
 	"github.com/ha-install/ha-install/provision/run/session"
@@ -46,7 +46,7 @@ func (c *hostChecks) backups(ctx context.Context, h host.Reader) error {
 
 // readRecorder returns an empty state if the recorder has never run.
 func readRecorder(ctx context.Context, h host.Reader) (*changelog.State, error) {
-	data, err := hostio.ReadOptional(ctx, h, templates.LogStatePath)
+	data, err := system.ReadOptional(ctx, h, templates.LogStatePath)
 	var s changelog.State
 	if err == nil && len(data) > 0 {
 		err = json.Unmarshal(data, &s)

@@ -9,7 +9,7 @@ import (
 
 	certutil "k8s.io/client-go/util/cert"
 
-	"github.com/ha-install/ha-install/provision/machine/certs/certfiles"
+	"github.com/ha-install/ha-install/provision/machine/certs"
 )
 
 // runOnCutFiles runs a script in a directory with whole and damaged credentials.
@@ -42,7 +42,7 @@ func TestACutFileDoesNotHideTheNextFromCertsCheck(t *testing.T) {
 		t.Fatalf("%d files, %v", len(seen.Files), err)
 	}
 	for name, found := range seen.Files {
-		if certfiles.HasCertificate(found.PEM) != (name == "whole.pem") {
+		if certs.HasCertificate(found.PEM) != (name == "whole.pem") {
 			t.Errorf("%s:\n%s", name, found.PEM)
 		}
 	}
@@ -56,7 +56,7 @@ func TestTheProbePrintsOnlyCertificatesAfterACutOne(t *testing.T) {
 }
 
 func TestOnlyWholeKeysAreListed(t *testing.T) {
-	if out := runOnCutFiles(t, certfiles.WholeKeysScript, "cut.key", "missing.key", "empty.key", "whole.key"); string(out) != "whole.key\n" {
+	if out := runOnCutFiles(t, certs.WholeKeysScript, "cut.key", "missing.key", "empty.key", "whole.key"); string(out) != "whole.key\n" {
 		t.Errorf("%q", out)
 	}
 }

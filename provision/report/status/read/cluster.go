@@ -8,7 +8,7 @@ import (
 
 	"github.com/ha-install/ha-install/inventory"
 	"github.com/ha-install/ha-install/provision/base/units"
-	"github.com/ha-install/ha-install/provision/check/drift/handedit"
+	"github.com/ha-install/ha-install/provision/check/drift"
 	"github.com/ha-install/ha-install/provision/etcd"
 	"github.com/ha-install/ha-install/provision/kube"
 	"github.com/ha-install/ha-install/provision/report/status/facts"
@@ -34,7 +34,7 @@ func Cluster(ctx context.Context, s *session.Session, began time.Time) facts.Clu
 	wg.Go(func() {
 		st.Quorum = s.Etcd.ProbeSettled(looking, etcd.Options{ReadOnly: true, Disk: true, Inputs: true})
 	})
-	probes, configs := newMasterProbes(s.Cluster), &handedit.Configs{Cluster: s.Cluster}
+	probes, configs := newMasterProbes(s.Cluster), &drift.Configs{Cluster: s.Cluster}
 	remote := &destinations{session: s, ctx: looking}
 	ready := askHosts(asked, &hosts, st.Hosts, probes, &round{s, logs, configs, &looks{patience: s.ScaleTimeout(lookPatience)}, remote})
 	restarts := &podRestarts{byNode: map[string][]facts.Restart{}}

@@ -10,10 +10,10 @@ import (
 	"github.com/ha-install/ha-install/inventory"
 	"github.com/ha-install/ha-install/provision/base/phase"
 	"github.com/ha-install/ha-install/provision/base/units"
-	"github.com/ha-install/ha-install/provision/check/drift/handedit"
+	"github.com/ha-install/ha-install/provision/check/drift"
 	"github.com/ha-install/ha-install/provision/check/preflight"
 	"github.com/ha-install/ha-install/provision/kube"
-	"github.com/ha-install/ha-install/provision/machine/certs/certfiles"
+	"github.com/ha-install/ha-install/provision/machine/certs"
 	"github.com/ha-install/ha-install/provision/machine/declared"
 	"github.com/ha-install/ha-install/provision/machine/diagnose"
 	"github.com/ha-install/ha-install/provision/machine/kubeletflags"
@@ -31,7 +31,7 @@ import (
 type round struct {
 	session      *session.Session
 	logs         *logReader
-	configs      *handedit.Configs
+	configs      *drift.Configs
 	looks        *looks
 	destinations *destinations
 }
@@ -111,7 +111,7 @@ func (c *hostChecks) noteRecords(ctx context.Context, q *look.Questions) {
 	q.Holder, q.Last = true, [][]string{lastStamp}
 	_, _ = gatekeeper.ReadHost(ctx, q, c.ih.Role)
 	if c.ih.Role == inventory.RoleControlPlane {
-		_, _ = certfiles.ReadDamaged(ctx, q) // it reads admin.conf too
+		_, _ = certs.ReadDamaged(ctx, q) // it reads admin.conf too
 	}
 }
 
@@ -121,7 +121,7 @@ func (c *hostChecks) records(ctx context.Context, h host.Host) {
 	c.check("whether an operation is running", func() (err error) { st.Held, err = h.Holder(ctx); return err })
 	c.check("whether an operation is unfinished", func() (err error) { st.Files, err = gatekeeper.ReadHost(ctx, h, c.ih.Role); return err })
 	if c.ih.Role == inventory.RoleControlPlane {
-		c.check("its certificates", func() (err error) { st.Damaged, err = certfiles.ReadDamaged(ctx, h); return err })
+		c.check("its certificates", func() (err error) { st.Damaged, err = certs.ReadDamaged(ctx, h); return err })
 	}
 }
 
@@ -142,7 +142,7 @@ func (c *hostChecks) noteDaemons(ctx context.Context, q *look.Questions) {
 		_, _ = probeNode(ctx, q)
 		_, _ = declared.ReadLive(ctx, q, cluster)
 		_, _ = preflight.NextBoot(ctx, cluster, c.ih, q)
-		handedit.Note(q, c.ih)
+		drift.NoteEdits(q, c.ih)
 		q.Files = append(q.Files, endpointKubeconfig(c.ih))
 	}
 	if c.ih.Role == inventory.RoleControlPlane {

@@ -19,7 +19,6 @@ import (
 	"github.com/ha-install/ha-install/provision/base/units"
 	"github.com/ha-install/ha-install/provision/kube/pki"
 	"github.com/ha-install/ha-install/provision/machine/certs"
-	"github.com/ha-install/ha-install/provision/machine/certs/certfiles"
 	"github.com/ha-install/ha-install/provision/machine/kubehost"
 	"github.com/ha-install/ha-install/provision/machine/layout"
 	"github.com/ha-install/ha-install/provision/remote/host"
@@ -153,7 +152,7 @@ var kubeletFiles = map[inventory.Role][]string{
 // takeKubeletFiles keeps of kubeletFiles only the names of the damaged ones.
 func (p *HostProbe) takeKubeletFiles(role inventory.Role) {
 	for _, file := range kubeletFiles[role] {
-		if content, there := p.PEM[file]; there && !certfiles.HasCertificate(content) {
+		if content, there := p.PEM[file]; there && !certs.HasCertificate(content) {
 			p.DamagedForKubelet = append(p.DamagedForKubelet, file)
 		}
 		delete(p.PEM, file)

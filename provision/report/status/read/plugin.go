@@ -12,10 +12,8 @@ import (
 	"github.com/ha-install/ha-install/provision/base/advice"
 	"github.com/ha-install/ha-install/provision/kube"
 	"github.com/ha-install/ha-install/provision/kube/netplugin"
-	"github.com/ha-install/ha-install/provision/kube/podstate"
 	"github.com/ha-install/ha-install/provision/machine/diagnose"
 	"github.com/ha-install/ha-install/provision/report/status/facts"
-	"github.com/ha-install/ha-install/provision/report/status/facts/remedy"
 	"github.com/ha-install/ha-install/provision/step/podnetwork"
 )
 
@@ -29,7 +27,7 @@ func withNetwork(c *inventory.Cluster) []inventory.Addon {
 
 // checkPlugin returns what is wrong with the agents of a pod network's chart, or nil. Lookups do not show
 // that: running pods work on without an agent, but no new pod starts.
-func checkPlugin(ctx context.Context, c *inventory.Cluster, client *kube.Client, restarts *podRestarts) *remedy.Cause {
+func checkPlugin(ctx context.Context, c *inventory.Cluster, client *kube.Client, restarts *podRestarts) *facts.Cause {
 	plugin := netplugin.Of(c)
 	t := plugin.Traits()
 	if t.Release == "" {
@@ -47,41 +45,41 @@ func checkPlugin(ctx context.Context, c *inventory.Cluster, client *kube.Client,
 	})
 	running, err := podnetwork.ReadRunning(ctx, client)
 	asked.Wait()
-	cause := func(text string) remedy.Cause {
-		return remedy.Cause{Kind: "pod-network", Component: t.Agent.Name, Text: text}
+	cause := func(text string) facts.Cause {
+		return facts.Cause{Kind: "pod-network", Component: t.Agent.Name, Text: text}
 	}
 	switch failed := cmp.Or(err, unread, unready); {
 	case running.Flannel != nil && !running.Cilium: // the gatekeeper reports a move that has begun
-		return new(cause("the cluster has not finished its move from flannel to " + t.Name).FixedBy(remedy.Network))
+		return new(cause("the cluster has not finished its move from flannel to " + t.Name).FixedBy(facts.Network))
 	case failed == nil, running.Flannel != nil:
 		return nil
 	case apierrors.IsNotFound(failed):
-		return new(cause("the DaemonSet of " + t.Name + " is missing").FixedBy(remedy.Apply))
+		return new(cause("the DaemonSet of " + t.Name + " is missing").FixedBy(facts.Apply))
 	case ctx.Err() != nil, err != nil, unread != nil:
 		return new(cause(t.Name + " was not checked: " + facts.StatusText(failed)).NeedingTime())
 	}
 	logs := advice.New("kubectl -n %s logs daemonset/%s --all-pods --all-containers --tail 10", t.Agent.Namespace, t.Agent.Name)
-	note := advice.Say("No new pod starts there. If you have changed its values, set them back and run ").Run(remedy.Apply).Say(".")
+	note := advice.Say("No new pod starts there. If you have changed its values, set them back and run ").Run(facts.Apply).Say(".")
 	return new(cause(diagnose.Printable(unready.Error())).Running(logs).Advising(note))
 }
 
 // checkFamilies returns why pods lack the inventory's IPv6, or nil. If it cannot be read, the lookups
 // still report that they lack it.
-func checkFamilies(ctx context.Context, c *inventory.Cluster, client *kube.Client) *remedy.Cause {
+func checkFamilies(ctx context.Context, c *inventory.Cluster, client *kube.Client) *facts.Cause {
 	if lacks, _ := podnetwork.LacksIPv6(ctx, c, client); !lacks {
 		return nil
 	}
-	return new(remedy.Cause{Kind: "pod-network", Text: "the inventory has IPv6 networks, but not all nodes have them yet"}.FixedBy(remedy.Network))
+	return new(facts.Cause{Kind: "pod-network", Text: "the inventory has IPv6 networks, but not all nodes have them yet"}.FixedBy(facts.Network))
 }
 
 // checkFlannel asks its pods, because lookups pass through the routes that a dead one has left.
-func checkFlannel(ctx context.Context, c *inventory.Cluster, client *kube.Client, restarts *podRestarts) *remedy.Cause {
+func checkFlannel(ctx context.Context, c *inventory.Cluster, client *kube.Client, restarts *podRestarts) *facts.Cause {
 	if c.Spec.Network.CNI.Plugin != inventory.CNIFlannel {
 		return nil
 	}
 	agent := netplugin.Of(c).Traits().Agent
-	cause := func(text string) remedy.Cause {
-		return remedy.Cause{Kind: "pod-network", Component: agent.Name, Text: text}
+	cause := func(text string) facts.Cause {
+		return facts.Cause{Kind: "pod-network", Component: agent.Name, Text: text}
 	}
 	pods, err := client.CoreV1().Pods(agent.Namespace).List(ctx, metav1.ListOptions{})
 	if err != nil {
@@ -91,7 +89,7 @@ func checkFlannel(ctx context.Context, c *inventory.Cluster, client *kube.Client
 		restarts.note("flannel", &pods.Items[i])
 	}
 	for _, p := range pods.Items {
-		if v := podstate.Of(&p); v.Obstacle != podstate.None && p.DeletionTimestamp == nil {
+		if v := kube.JudgePod(&p); v.Obstacle != kube.None && p.DeletionTimestamp == nil {
 			return new(cause(p.Spec.NodeName+": flannel does not run, so it learns of no new node, and starts no pod after a boot: "+diagnose.Printable(v.Trouble())).
 				ShownBy(advice.New("kubectl -n %s logs %s", agent.Namespace, p.Name), "If its DaemonSet or its ConfigMap was edited, undo that."))
 		}
@@ -101,7 +99,7 @@ func checkFlannel(ctx context.Context, c *inventory.Cluster, client *kube.Client
 	}
 	_, err = client.Daemons(ctx, agent.Namespace, agent.Name)
 	if running, _ := podnetwork.ReadRunning(ctx, client); apierrors.IsNotFound(err) && !running.Cilium { // the gatekeeper reports another pod network
-		return new(cause("the DaemonSet of flannel is missing").FixedBy(remedy.Apply))
+		return new(cause("the DaemonSet of flannel is missing").FixedBy(facts.Apply))
 	}
 	return nil
 }

@@ -7,7 +7,6 @@ import (
 	corev1 "k8s.io/api/core/v1"
 
 	"github.com/ha-install/ha-install/provision/kube"
-	"github.com/ha-install/ha-install/provision/kube/podstate"
 	"github.com/ha-install/ha-install/provision/machine/diagnose"
 	"github.com/ha-install/ha-install/provision/report/status/facts"
 )
@@ -19,7 +18,7 @@ type podRestarts struct {
 }
 
 func (r *podRestarts) note(component string, p *corev1.Pod) {
-	container, end := podstate.LastEnd(p)
+	container, end := kube.LastEnd(p)
 	if end == nil {
 		return
 	}

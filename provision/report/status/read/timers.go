@@ -12,7 +12,7 @@ import (
 	"github.com/ha-install/ha-install/provision/backup/schedule"
 	"github.com/ha-install/ha-install/provision/kube/pki"
 	"github.com/ha-install/ha-install/provision/machine/certs"
-	"github.com/ha-install/ha-install/provision/machine/system/hostio"
+	"github.com/ha-install/ha-install/provision/machine/system"
 	"github.com/ha-install/ha-install/provision/remote/host"
 	"github.com/ha-install/ha-install/provision/remote/look"
 	"github.com/ha-install/ha-install/provision/report/status/facts"
@@ -42,7 +42,7 @@ func (c *hostChecks) renewal(ctx context.Context, h host.Reader) {
 	spec := c.session.Cluster.Spec
 	if spec.Certificates.AutoRenew && c.ih.Role != inventory.RoleLoadBalancer {
 		c.check("its kubelet's serving certificate", func() error {
-			content, err := hostio.ReadOptional(ctx, h, certs.KubeletServer) // the kubelet may be configured with another
+			content, err := system.ReadOptional(ctx, h, certs.KubeletServer) // the kubelet may be configured with another
 			if rows, _ := pki.Expiry(map[string][]byte{certs.KubeletServer: content}); len(rows) > 0 {
 				c.st.KubeletServing = &facts.Expiry{File: rows[0].File, Subject: rows[0].Subject, NotAfter: rows[0].NotAfter}
 			}

@@ -4,7 +4,7 @@ import (
 	"testing"
 
 	"github.com/ha-install/ha-install/inventory"
-	"github.com/ha-install/ha-install/provision/run/inputs/kuberouter"
+	"github.com/ha-install/ha-install/provision/run/inputs"
 	"github.com/ha-install/ha-install/provision/run/session"
 	"github.com/ha-install/ha-install/test/helper/clusters"
 	"github.com/ha-install/ha-install/test/helper/fakeclock"
@@ -22,7 +22,7 @@ func TestOnlyAnEstablishedClusterWithoutKubeRouterCanSpareItsImage(t *testing.T)
 				ctx := w.Begin(t.Context(), nil)
 				s := session.Connect(ctx, c, dir, w.Dial)
 				defer func() { _ = s.Close() }()
-				return kuberouter.Unused(ctx, s)
+				return inputs.KubeRouterUnused(ctx, s)
 			}
 			if spared() {
 				t.Error("a new cluster would get no kube-router")

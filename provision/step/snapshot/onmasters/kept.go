@@ -11,7 +11,7 @@ import (
 	"github.com/ha-install/ha-install/provision/backup"
 	"github.com/ha-install/ha-install/provision/backup/ferry"
 	"github.com/ha-install/ha-install/provision/etcd/quorum"
-	"github.com/ha-install/ha-install/provision/machine/system/hostio"
+	"github.com/ha-install/ha-install/provision/machine/system"
 	"github.com/ha-install/ha-install/provision/remote/host"
 )
 
@@ -50,7 +50,7 @@ func MarkFile(store, name string) string { return path.Join(store, name+markSuff
 
 // Write puts the mark on a master.
 func (m Mark) Write(ctx context.Context, h host.Host, store, name string) error {
-	return hostio.WriteJSON(ctx, h, MarkFile(store, name), 0o600, m)
+	return system.WriteJSON(ctx, h, MarkFile(store, name), 0o600, m)
 }
 
 // DraftOf returns the hidden directory in which a backup is put together.

@@ -16,7 +16,7 @@ import (
 	"github.com/ha-install/ha-install/provision/machine/kubehost"
 	"github.com/ha-install/ha-install/provision/machine/kubeletflags"
 	"github.com/ha-install/ha-install/provision/machine/layout"
-	"github.com/ha-install/ha-install/provision/machine/system/hostio"
+	"github.com/ha-install/ha-install/provision/machine/system"
 	"github.com/ha-install/ha-install/provision/remote/host"
 	"github.com/ha-install/ha-install/provision/run/session"
 	"github.com/ha-install/ha-install/provision/step/repoint"
@@ -53,7 +53,7 @@ func (c *change) editing(name string, ih inventory.Host, paths []string, edit fu
 			if err != nil {
 				return nil, err
 			}
-			files, err := hostio.ReadAll(ctx, h, slices.Collect(maps.Keys(there))...)
+			files, err := system.ReadAll(ctx, h, slices.Collect(maps.Keys(there))...)
 			for _, path := range slices.Sorted(maps.Keys(files)) {
 				edited, err := edit(path, files[path])
 				if err != nil {

@@ -16,7 +16,6 @@ import (
 	"github.com/ha-install/ha-install/provision/machine/kubeletflags"
 	"github.com/ha-install/ha-install/provision/machine/layout"
 	"github.com/ha-install/ha-install/provision/machine/system"
-	"github.com/ha-install/ha-install/provision/machine/system/hostio"
 	"github.com/ha-install/ha-install/provision/remote/host"
 	"github.com/ha-install/ha-install/provision/run/gatekeeper"
 	"github.com/ha-install/ha-install/provision/step/hold"
@@ -60,7 +59,7 @@ var (
 func parked(manifest string) string { return path.Join(layout.ParkedManifestDir, path.Base(manifest)) }
 
 func readHost(ctx context.Context, ih inventory.Host, h host.Reader, recorded []netip.Addr) (movedHost, error) {
-	files, err := hostio.ReadAll(ctx, h, append([]string{certs.KubeletClient, gatekeeper.HoldFile(hold.Kubelet)}, holders...)...)
+	files, err := system.ReadAll(ctx, h, append([]string{certs.KubeletClient, gatekeeper.HoldFile(hold.Kubelet)}, holders...)...)
 	if err != nil {
 		return movedHost{}, err
 	}

@@ -23,7 +23,7 @@ import (
 	"github.com/ha-install/ha-install/provision/kube"
 	"github.com/ha-install/ha-install/provision/machine/certs"
 	"github.com/ha-install/ha-install/provision/machine/layout"
-	"github.com/ha-install/ha-install/provision/machine/system/hostio"
+	"github.com/ha-install/ha-install/provision/machine/system"
 	"github.com/ha-install/ha-install/provision/remote/host"
 	"github.com/ha-install/ha-install/provision/run/applied"
 	"github.com/ha-install/ha-install/provision/run/gatekeeper"
@@ -93,7 +93,7 @@ func (c *change) refuseCopy(ctx context.Context, h movedHost) error {
 		return nil
 	}
 	servers := map[string]string{certs.KubeletServer: layout.KubeletPort, etcdServerCertificate: "2379"}
-	files, err := hostio.ReadAll(ctx, c.On(h.Name), slices.Collect(maps.Keys(servers))...)
+	files, err := system.ReadAll(ctx, c.On(h.Name), slices.Collect(maps.Keys(servers))...)
 	if err != nil {
 		return err
 	}

@@ -19,7 +19,7 @@ import (
 	"github.com/ha-install/ha-install/provision/base/phase"
 	"github.com/ha-install/ha-install/provision/kube"
 	"github.com/ha-install/ha-install/provision/machine/layout"
-	"github.com/ha-install/ha-install/provision/machine/system/hostio"
+	"github.com/ha-install/ha-install/provision/machine/system"
 	"github.com/ha-install/ha-install/provision/remote/host"
 	"github.com/ha-install/ha-install/provision/run/gatekeeper"
 	"github.com/ha-install/ha-install/provision/run/session"
@@ -84,7 +84,7 @@ func (c *change) mentionsFormer(text []byte) bool {
 func (c *change) leftovers(ctx context.Context, withAPI bool) (text string) {
 	var found []string
 	all, err := session.Gather(ctx, c.Session, c.Cluster.Spec.Hosts, func(ctx context.Context, _ inventory.Host, h host.Host) (map[string][]byte, error) {
-		return hostio.ReadAll(ctx, h, usersFiles...)
+		return system.ReadAll(ctx, h, usersFiles...)
 	})
 	for _, file := range usersFiles {
 		if on := slices.DeleteFunc(slices.Sorted(maps.Keys(all)), func(name string) bool { return !c.mentionsFormer(all[name][file]) }); len(on) > 0 {

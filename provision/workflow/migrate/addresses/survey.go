@@ -16,7 +16,7 @@ import (
 	"github.com/ha-install/ha-install/provision/base/phase"
 	"github.com/ha-install/ha-install/provision/etcd"
 	"github.com/ha-install/ha-install/provision/etcd/quorum"
-	"github.com/ha-install/ha-install/provision/machine/system/hostio"
+	"github.com/ha-install/ha-install/provision/machine/system"
 	"github.com/ha-install/ha-install/provision/remote/host"
 	"github.com/ha-install/ha-install/provision/run/gatekeeper"
 	"github.com/ha-install/ha-install/provision/run/session"
@@ -46,7 +46,7 @@ type record struct {
 
 func (c *change) readRecord(ctx context.Context) (map[string][]netip.Addr, error) {
 	all, err := session.Gather(ctx, c.Session, c.Cluster.ControlPlanes(), func(ctx context.Context, _ inventory.Host, h host.Host) (r record, _ error) {
-		files, err := hostio.ReadAll(ctx, h, gatekeeper.AddressChangeFile)
+		files, err := system.ReadAll(ctx, h, gatekeeper.AddressChangeFile)
 		_ = json.Unmarshal(files[gatekeeper.AddressChangeFile], &r) // the other masters stand in for a damaged one
 		return r, err
 	})

@@ -15,7 +15,6 @@ import (
 	"github.com/ha-install/ha-install/provision/kube"
 	"github.com/ha-install/ha-install/provision/remote/host"
 	"github.com/ha-install/ha-install/provision/run/session"
-	"github.com/ha-install/ha-install/provision/run/session/fetch"
 	"github.com/ha-install/ha-install/provision/run/state"
 	"github.com/ha-install/ha-install/provision/step/repoint"
 )
@@ -24,7 +23,7 @@ import (
 // a client that is not connected at the moment, unless that is a workload or a Node.
 func (m *move) oldClients(ctx context.Context) (lines []string, _ error) {
 	if m.change.From.Endpoint != m.change.To.Endpoint {
-		nodes, err := fetch.Unlisted(ctx, m.Session)
+		nodes, err := session.FetchUnlisted(ctx, m.Session)
 		if err != nil {
 			return nil, err
 		}
@@ -39,7 +38,7 @@ func (m *move) oldClients(ctx context.Context) (lines []string, _ error) {
 		if len(pods) > 0 {
 			lines = append(lines, "pods that were given the address: "+few(pods))
 		}
-		templates, err := fetch.Patiently(ctx, m.Session, "the list of workloads", func(ctx context.Context, client *kube.Client) ([]string, error) {
+		templates, err := session.AskPatiently(ctx, m.Session, "the list of workloads", func(ctx context.Context, client *kube.Client) ([]string, error) {
 			return oldTemplates(ctx, client, m.change.From.Endpoint.Address())
 		})
 		if err != nil {
@@ -66,7 +65,7 @@ func few(names []string) string {
 }
 
 func (m *move) oldPods(ctx context.Context) (names []string, err error) {
-	err = fetch.EachPod(ctx, m.Session, func(pod corev1.Pod) {
+	err = session.EachPod(ctx, m.Session, func(pod corev1.Pod) {
 		if mentions(&pod, m.change.From.Endpoint.Address()) {
 			names = append(names, pod.Namespace+"/"+pod.Name)
 		}

@@ -16,7 +16,6 @@ import (
 	"github.com/ha-install/ha-install/provision/machine/kubehost"
 	"github.com/ha-install/ha-install/provision/machine/layout"
 	"github.com/ha-install/ha-install/provision/machine/system"
-	"github.com/ha-install/ha-install/provision/machine/system/hostio"
 	"github.com/ha-install/ha-install/provision/remote/host"
 	"github.com/ha-install/ha-install/provision/run/session"
 	"github.com/ha-install/ha-install/provision/run/state"
@@ -35,7 +34,7 @@ func (m *move) record(name string, stage state.EndpointStage) phase.Stage {
 		if err != nil {
 			return nil, err
 		}
-		if has, err := hostio.ReadOptional(ctx, h, layout.EndpointChangeFile); err != nil || slices.Equal(has, wanted) {
+		if has, err := system.ReadOptional(ctx, h, layout.EndpointChangeFile); err != nil || slices.Equal(has, wanted) {
 			return nil, err
 		}
 		return []host.File{{Path: layout.EndpointChangeFile, Mode: 0o600, Content: wanted}}, nil
@@ -76,7 +75,7 @@ func apiServerOf(ih inventory.Host) string { return net.JoinHostPort(ih.IP().Str
 func (m *move) documents(ih inventory.Host) phase.Phase {
 	due := func(ctx context.Context, h host.Host) (files []host.File, _ error) {
 		for _, path := range []string{kubehost.InitConfig, layout.SettingsFile, layout.StoredConfigFile} {
-			content, err := hostio.ReadOptional(ctx, h, path)
+			content, err := system.ReadOptional(ctx, h, path)
 			if err == nil {
 				content, err = repoint.Documents(m.Cluster, content)
 			}
@@ -104,7 +103,7 @@ func (m *move) staleKubeconfigs(ctx context.Context, ih inventory.Host, h host.H
 		paths = append(paths, kubehost.AdminConf, kubehost.SuperAdminConf)
 	}
 	for _, path := range paths {
-		content, err := hostio.ReadOptional(ctx, h, path)
+		content, err := system.ReadOptional(ctx, h, path)
 		if err == nil {
 			content, err = repoint.Kubeconfig(content, m.Endpoint(), func(server string) bool { return server != apiServerOf(ih) })
 		}

@@ -8,8 +8,7 @@ import (
 
 	"github.com/ha-install/ha-install/inventory"
 	"github.com/ha-install/ha-install/provision/base/phase"
-	"github.com/ha-install/ha-install/provision/base/phase/steps"
-	"github.com/ha-install/ha-install/provision/check/gate/daemons"
+	"github.com/ha-install/ha-install/provision/check/gate"
 	"github.com/ha-install/ha-install/provision/kube"
 	"github.com/ha-install/ha-install/provision/kube/netplugin"
 	"github.com/ha-install/ha-install/provision/kube/netpolicy"
@@ -36,7 +35,7 @@ func (m *move) restartProxies() phase.Phase {
 	restart := phase.Change{Kind: phase.ChangeRestart, Name: "DaemonSet kube-system/" + kube.KubeProxy, Text: "one node at a time; Services keep working"}
 	return phase.Phase{
 		Name: kube.KubeProxy, After: []string{"configmaps"}, Explain: phase.Explains(restart),
-		Foresee: steps.Foresees(phase.NotKnown, restart),
+		Foresee: phase.Foresees(phase.NotKnown, restart),
 		Done: session.FromAPI(m.Session, func(ctx context.Context, client *kube.Client) (bool, error) {
 			stale, err := client.StaleProxies(ctx)
 			return !stale, err
@@ -44,7 +43,7 @@ func (m *move) restartProxies() phase.Phase {
 		Do: m.WithAPI(func(ctx context.Context, client *kube.Client) error {
 			return client.RestartDaemons(ctx, metav1.NamespaceSystem, kube.KubeProxy)
 		}),
-		Gate: []phase.Check{daemons.RolledOut(m.Session, metav1.NamespaceSystem, kube.KubeProxy)}, GateTimeout: daemons.Timeout(m.Session),
+		Gate: []phase.Check{gate.RolledOut(m.Session, metav1.NamespaceSystem, kube.KubeProxy)}, GateTimeout: gate.RolloutTimeout(m.Session),
 	}
 }
 
@@ -55,7 +54,7 @@ func (m *move) awaitDaemons(name string) phase.Phase {
 			sets, err := client.AppsV1().DaemonSets(namespace).List(ctx, metav1.ListOptions{})
 			for i := 0; err == nil && i < len(sets.Items); i++ {
 				if set := &sets.Items[i]; repoint.Given(&set.Spec.Template.Spec, m.Endpoint()) {
-					err = daemons.RolledOut(m.Session, namespace, set.Name).Run(ctx)
+					err = gate.RolledOut(m.Session, namespace, set.Name).Run(ctx)
 				}
 			}
 			if err != nil {
@@ -64,5 +63,5 @@ func (m *move) awaitDaemons(name string) phase.Phase {
 		}
 		return nil
 	})}
-	return phase.Phase{Name: name, Gate: []phase.Check{rolledOut}, GateTimeout: daemons.Timeout(m.Session)}
+	return phase.Phase{Name: name, Gate: []phase.Check{rolledOut}, GateTimeout: gate.RolloutTimeout(m.Session)}
 }

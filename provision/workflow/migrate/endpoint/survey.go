@@ -14,11 +14,10 @@ import (
 	"github.com/ha-install/ha-install/inventory"
 	"github.com/ha-install/ha-install/provision/base/failure"
 	"github.com/ha-install/ha-install/provision/machine/layout"
-	"github.com/ha-install/ha-install/provision/machine/system/hostio"
+	"github.com/ha-install/ha-install/provision/machine/system"
 	"github.com/ha-install/ha-install/provision/remote/host"
 	"github.com/ha-install/ha-install/provision/run/gatekeeper"
 	"github.com/ha-install/ha-install/provision/run/session"
-	"github.com/ha-install/ha-install/provision/run/session/fetch"
 	"github.com/ha-install/ha-install/provision/run/state"
 	"github.com/ha-install/ha-install/provision/step/rejoin"
 	"github.com/ha-install/ha-install/provision/step/repoint"
@@ -110,7 +109,7 @@ func (m *move) readRunning(ctx context.Context) (r running, _ error) {
 			What: "there is no running cluster on the hosts of the inventory", Why: "no master is marked as part of it", Run: "ha-install apply INVENTORY, which creates it",
 		}
 	}
-	address, err := fetch.Patiently(ctx, m.Session, "kubeadm-config", repoint.Stored)
+	address, err := session.AskPatiently(ctx, m.Session, "kubeadm-config", repoint.Stored)
 	if err != nil {
 		return r, err
 	}
@@ -136,7 +135,7 @@ func (m *move) readRunning(ctx context.Context) (r running, _ error) {
 // readBalancer fills in the VIP's settings if the host runs a keepalived of this cluster.
 func (r *running) readBalancer(ctx context.Context, m *move, ih inventory.Host) error {
 	h := m.On(ih.Name)
-	keepalived, err := hostio.ReadOptional(ctx, h, templates.KeepalivedPath)
+	keepalived, err := system.ReadOptional(ctx, h, templates.KeepalivedPath)
 	if ours, _ := templates.HAProxyOf(m.Cluster, keepalived); err != nil || !ours { // both files have the same header
 		return err
 	}
@@ -146,7 +145,7 @@ func (r *running) readBalancer(ctx context.Context, m *move, ih inventory.Host) 
 	if r.LoadBalancer.Mode = inventory.BalancerDedicated; ih.Role == inventory.RoleControlPlane {
 		r.LoadBalancer.Mode = inventory.BalancerMasters
 	}
-	haproxy, err := hostio.ReadOptional(ctx, h, templates.HAProxyConfigPath)
+	haproxy, err := system.ReadOptional(ctx, h, templates.HAProxyConfigPath)
 	r.frontends = templates.FrontendsIn(haproxy)
 	return err
 }
@@ -188,7 +187,7 @@ func (m *move) requireNobodyCutOff(ctx context.Context) error {
 	if m.change == nil || !m.Cluster.BalancesLocally() {
 		return nil
 	}
-	nodes, err := fetch.Unlisted(ctx, m.Session)
+	nodes, err := session.FetchUnlisted(ctx, m.Session)
 	if err != nil {
 		return err
 	}
@@ -198,7 +197,7 @@ func (m *move) requireNobodyCutOff(ctx context.Context) error {
 // readKubeconfigs finds the nodes' files that lack the endpoint.
 func (m *move) readKubeconfigs(ctx context.Context) (err error) {
 	m.kubeconfigs, err = session.Gather(ctx, m.Session, m.Cluster.Nodes(), m.staleKubeconfigs)
-	owed, unseen := session.Gather(ctx, m.Session, m.Cluster.Nodes(), hostio.Has(layout.RestartOwedFile))
+	owed, unseen := session.Gather(ctx, m.Session, m.Cluster.Nodes(), system.Has(layout.RestartOwedFile))
 	maps.DeleteFunc(m.kubeconfigs, func(name string, files []host.File) bool { return len(files) == 0 && (!owed[name] || m.change == nil) })
 	return cmp.Or(err, unseen)
 }

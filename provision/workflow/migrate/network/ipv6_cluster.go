@@ -13,11 +13,11 @@ import (
 	"github.com/ha-install/ha-install/inventory"
 	"github.com/ha-install/ha-install/provision/base/failure"
 	"github.com/ha-install/ha-install/provision/base/phase"
-	"github.com/ha-install/ha-install/provision/check/gate/daemons"
+	"github.com/ha-install/ha-install/provision/check/gate"
 	"github.com/ha-install/ha-install/provision/check/preflight"
+	"github.com/ha-install/ha-install/provision/kube"
 	"github.com/ha-install/ha-install/provision/kube/netplugin"
 	"github.com/ha-install/ha-install/provision/kube/netpolicy"
-	"github.com/ha-install/ha-install/provision/kube/update"
 	"github.com/ha-install/ha-install/provision/machine/certs"
 	"github.com/ha-install/ha-install/provision/machine/layout"
 	"github.com/ha-install/ha-install/provision/remote/host"
@@ -109,7 +109,7 @@ func (a *addition) store(ctx context.Context, name, key, stage string) error {
 	if err != nil {
 		return err
 	}
-	return update.ConfigMaps(ctx, client, update.ConfigMap{Namespace: metav1.NamespaceSystem, Name: name, Edit: func(cm *corev1.ConfigMap) error {
+	return kube.EditConfigMaps(ctx, client, kube.ConfigMapEdit{Namespace: metav1.NamespaceSystem, Name: name, Edit: func(cm *corev1.ConfigMap) error {
 		if cm.Data[key] == "" {
 			return nil
 		}
@@ -126,7 +126,7 @@ func (a *addition) store(ctx context.Context, name, key, stage string) error {
 func (a *addition) enforcePolicies() phase.Phase {
 	p := podnetwork.ReconcilePolicy(a.Kit, false)
 	p.Name = "policy-ipv6"
-	p.Gate, p.GateTimeout = []phase.Check{daemons.RolledOut(a.Session, metav1.NamespaceSystem, netpolicy.Name)}, daemons.Timeout(a.Session)
+	p.Gate, p.GateTimeout = []phase.Check{gate.RolledOut(a.Session, metav1.NamespaceSystem, netpolicy.Name)}, gate.RolloutTimeout(a.Session)
 	return p
 }
 

@@ -20,7 +20,7 @@ import (
 	"github.com/ha-install/ha-install/provision/machine/kubehost"
 	"github.com/ha-install/ha-install/provision/machine/kubeletflags"
 	"github.com/ha-install/ha-install/provision/machine/layout"
-	"github.com/ha-install/ha-install/provision/machine/system/hostio"
+	"github.com/ha-install/ha-install/provision/machine/system"
 	"github.com/ha-install/ha-install/provision/remote/host"
 	"github.com/ha-install/ha-install/provision/run/session"
 	"github.com/ha-install/ha-install/provision/step/controlplane"
@@ -61,7 +61,7 @@ func (t turn) saveNode(ctx context.Context) error {
 	if seen, err := t.host.Stat(ctx, layout.SavedNodeFile); err != nil || len(seen) > 0 && len(n.Spec.PodCIDRs) > 1 {
 		return err
 	}
-	return hostio.WriteJSON(ctx, t.host, layout.SavedNodeFile, 0o600, n)
+	return system.WriteJSON(ctx, t.host, layout.SavedNodeFile, 0o600, n)
 }
 
 // replaceNode exists because a Node's subnets cannot change. It makes the new Node itself: one that the

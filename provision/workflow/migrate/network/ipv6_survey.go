@@ -17,7 +17,7 @@ import (
 	"github.com/ha-install/ha-install/provision/kube"
 	"github.com/ha-install/ha-install/provision/kube/unlisted"
 	"github.com/ha-install/ha-install/provision/machine/layout"
-	"github.com/ha-install/ha-install/provision/machine/system/hostio"
+	"github.com/ha-install/ha-install/provision/machine/system"
 	"github.com/ha-install/ha-install/provision/run/gatekeeper"
 	"github.com/ha-install/ha-install/provision/run/session"
 	"github.com/ha-install/ha-install/provision/step/controlplane"
@@ -117,7 +117,7 @@ func refuseOtherServices(ctx context.Context, client *kube.Client, n inventory.N
 
 // readNodes orders the workers before the masters, and an interrupted turn before all.
 func (a *addition) readNodes(ctx context.Context, nodes []corev1.Node) error {
-	saved, err := session.Gather(ctx, a.Session, a.Cluster.Nodes(), hostio.Has(layout.SavedNodeFile))
+	saved, err := session.Gather(ctx, a.Session, a.Cluster.Nodes(), system.Has(layout.SavedNodeFile))
 	if err != nil {
 		return err
 	}
