@@ -8,7 +8,7 @@ import (
 )
 
 // TestedVersions are the releases of Kubernetes that the suite ran with, oldest first.
-// provision/README.md lists all that a new minor changes. A new patch changes nothing.
+// .github/CONTRIBUTING.md lists all that a new minor changes. A new patch changes nothing.
 var TestedVersions = []string{"v1.35.12", "v1.36.8", "v1.37.3"}
 
 // oldestMinor does not follow TestedVersions: a cluster that works must go on working.

@@ -18,11 +18,11 @@ func TestEachPlaceIsReviewedForTheNewestMinor(t *testing.T) {
 		return string(text)
 	}
 	minor := fmt.Sprint("1.", inventory.NewestTestedMinor())
-	_, table, _ := strings.Cut(read("provision/README.md"), "| Reviewed for |\n|---|---|---|\n")
+	_, table, _ := strings.Cut(read(".github/CONTRIBUTING.md"), "| Reviewed for |\n|---|---|---|\n")
 	table, _, _ = strings.Cut(table, "\n\n")
 	for row := range strings.SplitSeq(table, "\n") {
 		if !strings.HasSuffix(row, "| "+minor+" |") {
-			t.Errorf("provision/README.md: not reviewed for %s: %q", minor, row)
+			t.Errorf(".github/CONTRIBUTING.md: not reviewed for %s: %q", minor, row)
 		}
 	}
 	if !strings.Contains(read("go.mod"), "\tk8s.io/kubernetes v"+minor+".") {

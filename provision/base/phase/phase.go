@@ -1,6 +1,14 @@
 // Package phase defines and runs the steps of a workflow. A step has
 // prerequisites, one mutation, and a gate that must pass afterwards. The package
 // knows nothing about Kubernetes or SSH.
+//
+// In Done, Needs, a gate and Explain, hosts and clients reject changes; a wait that depends on one makes it in Nudge.
+// If one reading decides a step's Done, Do and Explain, declare it as Work. If its Done depends on an earlier step, name
+// that in After: while it is pending, a plan calls Foresee instead of Done.
+//
+// A Done or a gate may run beside all others, in the look-ahead. It may share memory only with a Local step, and keeps
+// nothing while Ahead is true. The look-ahead counts only up to the first step that has work, so no change is decided
+// from a remembered answer. A loop that polls a host must wait with Wait or Pause, which forget those answers.
 package phase
 
 import (

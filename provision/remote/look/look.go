@@ -1,5 +1,8 @@
 // Package look asks a host many questions in one command. It changes no answer, only what they cost: whatever
 // a look has not covered is asked in the usual way.
+//
+// A run looks at each host once. A new question of an idle apply belongs in that workflow's look.go, or it costs a
+// command on every host.
 package look
 
 import (
