@@ -50,18 +50,15 @@ func execute(ctx context.Context, root *cobra.Command, args []string, in io.Read
 	if err == nil {
 		return exitcode.OK
 	}
-	var said *exitcode.ReportedError
 	if exitcode.IsInterrupted(ctx, err) {
 		fmt.Fprintf(errOut, "ha-install: interrupted: %s\n  commands already running on hosts will finish there\n  run the same command again to resume\n", format.Indent(err.Error()))
 		return exitcode.Interrupted
 	}
-	var bad *inventory.Errors
-	var stopped *phase.StoppedError
 	switch {
-	case errors.As(err, &stopped):
+	case errors.As(err, new(*phase.StoppedError)):
 		fmt.Fprintf(errOut, "ha-install: %s\n  run:     %s\n", format.Indent(err.Error()), resumeCommand(args))
-	case errors.As(err, &said):
-	case errors.As(err, &bad): // file:line:column first, as compilers do
+	case errors.As(err, new(*exitcode.ReportedError)):
+	case errors.As(err, new(*inventory.Errors)): // file:line:column first, as compilers do
 		fmt.Fprintln(errOut, err)
 	default:
 		fmt.Fprintf(errOut, "ha-install: %s\n", format.Indent(err.Error()))

@@ -15,8 +15,8 @@ const checkLayout = "check the indentation, and that brackets and quotations are
 
 // syntaxFault gives an error of the YAML parser its place and its likely cause.
 func syntaxFault(err error, text []byte) *Fault {
-	var load *yaml.LoadError
-	if !errors.As(err, &load) {
+	load, ok := errors.AsType[*yaml.LoadError](err)
+	if !ok {
 		return &Fault{1, 1, "not YAML: " + err.Error(), checkLayout}
 	}
 	place := load.Mark

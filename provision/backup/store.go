@@ -69,9 +69,8 @@ func (e *LocalError) Unwrap() error { return e.Err }
 
 // localError wraps err in a *LocalError, with a *SpaceError inside if the disk is full.
 func localError(dir string, err error) error {
-	var said *LocalError
 	switch {
-	case err == nil || errors.As(err, &said):
+	case err == nil || errors.As(err, new(*LocalError)):
 		return err
 	case errors.Is(err, syscall.ENOSPC), errors.Is(err, syscall.EDQUOT):
 		return &LocalError{&SpaceError{Dir: dir, Err: err}}
@@ -245,9 +244,8 @@ func (s Store) sweep(may func(fs.DirEntry) bool) (Swept, error) {
 		}
 		err = removeBackupDir(dir)
 		lock.Close()
-		var strange *foreignFileError
 		switch {
-		case errors.As(err, &strange):
+		case errors.As(err, new(*foreignFileError)):
 			w.Strange = append(w.Strange, dir)
 		case err != nil:
 			return w, err

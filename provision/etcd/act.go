@@ -218,8 +218,7 @@ func (m *Members) AwaitName(ctx context.Context, id quorum.MemberID) error {
 
 // definiteRefusal reports whether a retry cannot help.
 func definiteRefusal(err error) bool {
-	var forbidden *notAllowedError
-	if errors.As(err, &forbidden) {
+	if errors.As(err, new(*notAllowedError)) {
 		return true
 	}
 	for _, e := range []error{rpctypes.ErrTooManyLearners, rpctypes.ErrMemberBadURLs, rpctypes.ErrPermissionDenied} {

@@ -65,8 +65,7 @@ func classifyDial(err error) quorum.Outcome {
 	case errors.Is(err, context.DeadlineExceeded), errors.Is(err, os.ErrDeadlineExceeded), errors.Is(err, context.Canceled): // a cancelled probe proves nothing
 		return quorum.TimedOut
 	default:
-		var ne net.Error
-		if errors.As(err, &ne) && ne.Timeout() {
+		if ne, ok := errors.AsType[net.Error](err); ok && ne.Timeout() {
 			return quorum.TimedOut
 		}
 		return quorum.VantageDown

@@ -189,8 +189,7 @@ func Strict(at string, m map[string]any, into any) error {
 			return fmt.Errorf("%s: %w", at, err)
 		}
 		unknown, err := kjson.UnmarshalStrict(data, into)
-		var wrong *json.UnmarshalTypeError
-		if errors.As(err, &wrong) {
+		if wrong, ok := errors.AsType[*json.UnmarshalTypeError](err); ok {
 			// Fields of an embedded type have its name in their path.
 			field := strings.ReplaceAll(wrong.Field, "ControlPlaneComponent.", "")
 			all = multierror.Append(all, fmt.Errorf("%s: %s is %s, want %s", at, field, article(wrong.Value), plain(wrong.Type)))

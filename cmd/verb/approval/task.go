@@ -47,9 +47,8 @@ func (t Task) run(c *cobra.Command, args []string, approve approver) error {
 	if approve != nil {
 		plan, err = approve(c, t, s)
 	}
-	var mistyped *exitcode.UsageError
 	switch {
-	case errors.Is(err, exitcode.ErrDeclined), errors.As(err, &mistyped):
+	case errors.Is(err, exitcode.ErrDeclined), errors.As(err, new(*exitcode.UsageError)):
 		return err
 	case err != nil:
 		return report.EndEarly(c, err)

@@ -47,8 +47,7 @@ func (c *objectCounter) all(ctx context.Context, config *rest.Config) error {
 		return err
 	}
 	lists, err := found.ServerPreferredResources()
-	var partly *discovery.ErrGroupDiscoveryFailed
-	if errors.As(err, &partly) {
+	if partly, ok := errors.AsType[*discovery.ErrGroupDiscoveryFailed](err); ok {
 		for group, why := range partly.Groups { // aggregated APIs, whose pods do not run here
 			c.unread = append(c.unread, Unread{group.String(), "its API is not served here: " + firstLine(why.Error())})
 			c.aggregated = append(c.aggregated, group.String())

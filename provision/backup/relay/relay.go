@@ -183,8 +183,7 @@ func sendBackup(l *peerConn, h hello, e backup.Entry) (bool, error) {
 		return false, fmt.Errorf("it answered %q", k)
 	}
 	if sending := l.parts(e); sending != nil {
-		var network *net.OpError
-		if !errors.As(sending, &network) {
+		if !errors.As(sending, new(*net.OpError)) {
 			return false, sending // a local file error
 		}
 		l.setTimeout(handshakeTimeout)
@@ -245,8 +244,7 @@ type refusal struct{ why string }
 func (e *refusal) Error() string { return e.why }
 
 func isRefusal(err error) bool {
-	var r *refusal
-	return errors.As(err, &r)
+	return errors.As(err, new(*refusal))
 }
 
 // PruneError means that the copy succeeded, but pruning older copies failed.

@@ -27,8 +27,7 @@ func OnHost(name string, err error) error {
 func Flatten(errs ...error) []error {
 	var out []error
 	for _, err := range errs {
-		var all *multierror.Error
-		if errors.As(err, &all) {
+		if all, ok := errors.AsType[*multierror.Error](err); ok {
 			out = append(out, Flatten(all.Errors...)...)
 		} else if err != nil {
 			out = append(out, err)

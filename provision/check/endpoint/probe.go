@@ -110,8 +110,8 @@ func handshakeEndpoint(ctx context.Context, d kube.Dialer, endpoint string, ca *
 		}
 		return handshakeResult{other: fmt.Sprintf("a server with a certificate of this cluster that is not a master in the inventory (SHA-256 %.12s): remove it from the backends", served)}
 	}
-	var refused *tls.CertificateVerificationError
-	if !errors.As(err, &refused) || len(refused.UnverifiedCertificates) == 0 {
+	refused, ok := errors.AsType[*tls.CertificateVerificationError](err)
+	if !ok || len(refused.UnverifiedCertificates) == 0 {
 		return handshakeResult{silence: Describe(err)}
 	}
 	return handshakeResult{other: explainCertificateError(err, refused.UnverifiedCertificates, ca, byFingerprint)}
@@ -130,10 +130,9 @@ func explainCertificateError(err error, chain []*x509.Certificate, ca *x509.Cert
 		whose = name
 	}
 	var name x509.HostnameError
-	var authority x509.UnknownAuthorityError
 	_, issued := shown.Verify(x509.VerifyOptions{Roots: ca, Intermediates: between})
 	switch {
-	case errors.As(issued, &authority):
+	case errors.As(issued, new(x509.UnknownAuthorityError)):
 		return fmt.Sprintf("%s, issued by %q, which is not this cluster's CA: a stale backend, or one of another cluster; remove it from the backends", whose, shown.Issuer.CommonName)
 	case errors.As(err, &name):
 		names := append([]string(nil), shown.DNSNames...)
@@ -154,8 +153,7 @@ func Stagger(ctx context.Context) bool { return phase.Pause(ctx, rand.N(30*time.
 
 // Describe returns the text of a connection error, with one wording for all timeouts.
 func Describe(err error) string {
-	var timeout net.Error
-	if errors.As(err, &timeout) && timeout.Timeout() || errors.Is(err, context.DeadlineExceeded) {
+	if timeout, ok := errors.AsType[net.Error](err); ok && timeout.Timeout() || errors.Is(err, context.DeadlineExceeded) {
 		return "no answer in time"
 	}
 	return err.Error()

@@ -144,8 +144,8 @@ func servedCert(ctx context.Context, from host.Reader, at netip.AddrPort, name s
 		ctx, cancel := timing.WithTimeout(ctx, endpointTimeout, timing.HandshakeTrips)
 		err := tlsHandshake(ctx, from, at, name)
 		cancel()
-		var refused *tls.CertificateVerificationError
-		if errors.As(err, &refused) && len(refused.UnverifiedCertificates) > 0 {
+		refused, ok := errors.AsType[*tls.CertificateVerificationError](err)
+		if ok && len(refused.UnverifiedCertificates) > 0 {
 			return refused.UnverifiedCertificates[0]
 		}
 		if errors.Is(err, context.DeadlineExceeded) {

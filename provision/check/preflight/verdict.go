@@ -49,8 +49,7 @@ func brief(err error) string {
 		return "no answer in time"
 	}
 	text := err.Error()
-	var run *host.RunError
-	if errors.As(err, &run) {
+	if run, ok := errors.AsType[*host.RunError](err); ok {
 		text = fmt.Sprintf("exit code %d: %s", run.Code, run.Stderr)
 	}
 	if text = oneLine(text); len(text) > longest {

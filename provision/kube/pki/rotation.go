@@ -56,8 +56,7 @@ func NewRotation(old *CASet, given func(name string) ([]byte, error), now time.T
 		}
 	}
 	next, err := Load(readerOf(over(files, own)), now)
-	var missing *MissingError
-	if errors.As(err, &missing) {
+	if missing, ok := errors.AsType[*MissingError](err); ok {
 		return nil, fmt.Errorf("the new CAs lack %s", strings.Join(missing.Missing, ", "))
 	}
 	if err != nil {

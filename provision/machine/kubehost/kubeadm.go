@@ -61,8 +61,7 @@ func RunStep(ctx context.Context, h host.Host, name string, output func(string),
 		return err
 	}
 	result, err := h.Step(ctx, host.Step{ID: id, Argv: argv, Output: output})
-	var run *host.RunError
-	if errors.As(err, &run) {
+	if errors.As(err, new(*host.RunError)) {
 		return &StepError{Host: h.Name(), Name: name, Code: result.Code, Tail: tail(result.Output), ID: id}
 	}
 	if err != nil {
@@ -90,10 +89,7 @@ func AwaitStep(ctx context.Context, h host.Host, name string, output func(string
 // were removed meanwhile.
 func attach(ctx context.Context, h host.Host, id string, output func(string)) error {
 	_, err := h.Step(ctx, host.Step{ID: id, Argv: []string{"true"}, Output: output})
-	var run *host.RunError
-	var reboot *host.RebootError
-	var lost *host.StepLostError
-	if errors.As(err, &run) || errors.As(err, &reboot) || errors.As(err, &lost) {
+	if errors.As(err, new(*host.RunError)) || errors.As(err, new(*host.RebootError)) || errors.As(err, new(*host.StepLostError)) {
 		return nil
 	}
 	return err
@@ -154,8 +150,7 @@ func stepID(name string, n int) string { return fmt.Sprintf("%s-%d", stepBase(na
 // whether its unit is still there.
 func newestStep(ctx context.Context, h host.Reader, base string) (newest int, running bool, err error) {
 	listing, err := h.Query(ctx, "find", host.StepsDir, "-mindepth", "1", "-maxdepth", "1", "-name", base+"-*", "-printf", `%f\n`)
-	var run *host.RunError
-	if err != nil && !errors.As(err, &run) { // find fails when no step was ever run
+	if err != nil && !errors.As(err, new(*host.RunError)) { // find fails when no step was ever run
 		return 0, false, fmt.Errorf("reading the steps: %w", err)
 	}
 	for name := range strings.FieldsSeq(string(listing)) {

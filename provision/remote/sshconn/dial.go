@@ -45,8 +45,7 @@ func (c *Conn) LostWith(err error) bool {
 	if c.Dead() {
 		return true
 	}
-	var refused *ssh.OpenChannelError
-	if errors.As(err, &refused) {
+	if errors.As(err, new(*ssh.OpenChannelError)) {
 		return false
 	}
 	// A channel can fail just before its connection does, and the library has no single
@@ -80,13 +79,12 @@ func Open(ctx context.Context, cfg Config) (*Conn, error) {
 	}
 	for drops := 1; ; {
 		c, err := openOnce(ctx, cfg, address, verify, keys)
-		var jump *host.BastionError
 		var refused *host.AuthError
 		switch {
 		case err == nil:
 			keys.succeeded()
 			return c, nil
-		case errors.As(err, &jump): // the bastion's dial has retried already
+		case errors.As(err, new(*host.BastionError)): // the bastion's dial has retried already
 			return nil, err
 		case errors.As(err, &refused) && keys.again(refused):
 		case errors.Is(err, errKeyType) && !verify.any:

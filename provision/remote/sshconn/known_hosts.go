@@ -42,13 +42,11 @@ func KnownHosts(files ...string) (ssh.HostKeyCallback, error) {
 	}
 	return func(address string, remote net.Addr, key ssh.PublicKey) error {
 		err := known(address, remote, withName(key, address))
-		var unknown *knownhosts.KeyError
-		var revoked *knownhosts.RevokedError
-		if errors.As(err, &unknown) {
+		if unknown, ok := errors.AsType[*knownhosts.KeyError](err); ok {
 			for i, k := range unknown.Want {
 				unknown.Want[i].Filename = original(k.Filename)
 			}
-		} else if errors.As(err, &revoked) {
+		} else if revoked, ok := errors.AsType[*knownhosts.RevokedError](err); ok {
 			revoked.Revoked.Filename = original(revoked.Revoked.Filename)
 		}
 		return err

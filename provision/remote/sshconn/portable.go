@@ -36,9 +36,8 @@ func ExportCredentials(cfg Config) (Credentials, error) {
 		if err != nil {
 			return p, fmt.Errorf("identity file: %w", err)
 		}
-		var locked *ssh.PassphraseMissingError
 		switch _, err := parsePrivate(raw); {
-		case errors.As(err, &locked):
+		case errors.As(err, new(*ssh.PassphraseMissingError)):
 			return p, fmt.Errorf("identity file: %s has a passphrase, so it cannot be used unattended", f.Path)
 		case err != nil:
 			return p, fmt.Errorf("identity file: %s is not a private key: %w", f.Path, err)

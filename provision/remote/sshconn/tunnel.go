@@ -16,8 +16,8 @@ import (
 
 // TunnelError explains a forbidden tunnel, and maps a refused one to ECONNREFUSED.
 func TunnelError(err error) error {
-	var refusal *ssh.OpenChannelError
-	if !errors.As(err, &refusal) {
+	refusal, ok := errors.AsType[*ssh.OpenChannelError](err)
+	if !ok {
 		return err
 	}
 	switch {

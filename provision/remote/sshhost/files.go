@@ -76,8 +76,7 @@ func (h *SSH) readFile(ctx context.Context, name string) ([]byte, error) {
 		return err
 	})
 	h.tracedGet(ctx, name, began, int64(len(out)), err)
-	var unexplained *sftp.StatusError
-	if errors.As(err, &unexplained) {
+	if errors.As(err, new(*sftp.StatusError)) {
 		return h.readByCommand(ctx, name)
 	}
 	if err != nil {
@@ -110,8 +109,8 @@ const exitMissing = 44
 
 // fileError names the action and the file in an error, instead of the script.
 func (h *SSH) fileError(verb, name string, err error) error {
-	var run *host.RunError
-	if !errors.As(err, &run) {
+	run, ok := errors.AsType[*host.RunError](err)
+	if !ok {
 		return err
 	}
 	if run.Code == exitMissing {

@@ -114,8 +114,7 @@ func (d *heldLock) take(ctx context.Context) (*holdSession, string, error) {
 		err = fmt.Errorf("%s: lock: cannot understand the answer %.80q", name, answer)
 	}
 	s.end()
-	var busy *host.BusyError
-	if !errors.As(err, &busy) {
+	if !errors.As(err, new(*host.BusyError)) {
 		err = d.h.named([]string{"take the lock"}, err)
 	}
 	return nil, "", err
@@ -152,8 +151,8 @@ func (d *heldLock) maintain(ctx context.Context, s *holdSession) {
 			return
 		}
 		next, epoch, err := d.take(ctx)
-		var busy *host.BusyError
-		if errors.As(err, &busy) {
+		busy, ok := errors.AsType[*host.BusyError](err)
+		if ok {
 			epoch = d.hostEpoch(ctx)
 		}
 		switch {

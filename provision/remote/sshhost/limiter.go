@@ -236,8 +236,7 @@ func (l *link) newSession(ctx context.Context) (s *ssh.Session, release func(), 
 		if err == nil {
 			return s, sync.OnceFunc(func() { s.Close(); l.sessions.release() }), nil
 		}
-		var refusal *ssh.OpenChannelError
-		if !errors.As(err, &refusal) {
+		if !errors.As(err, new(*ssh.OpenChannelError)) {
 			l.sessions.release()
 			return nil, nil, err
 		}

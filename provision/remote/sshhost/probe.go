@@ -23,12 +23,10 @@ const probeMark = "ha-install-probe"
 // probe checks root access and collects Facts in one round trip.
 func (h *SSH) probe(ctx context.Context, l *link) (Facts, error) {
 	out, err := h.exec(ctx, l, execution{argv: script(bootScript+probeScript, "probe")})
-	var sudo *host.SudoError
-	if errors.As(err, &sudo) {
+	if sudo, ok := errors.AsType[*host.SudoError](err); ok {
 		return Facts{}, sudo
 	}
-	var run *host.RunError
-	if errors.As(err, &run) {
+	if run, ok := errors.AsType[*host.RunError](err); ok {
 		if e := h.probeSudoError(run); e != nil {
 			return Facts{}, e
 		}

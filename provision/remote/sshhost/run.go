@@ -94,8 +94,7 @@ func (h *SSH) named(argv []string, err error) error {
 	var key *host.HostKeyError
 	var auth *host.AuthError
 	var fenced *host.FencedError
-	var missing *ssh.ExitMissingError
-	if errors.As(err, &missing) && !errors.Is(err, host.ErrConnectionLost) {
+	if errors.As(err, new(*ssh.ExitMissingError)) && !errors.Is(err, host.ErrConnectionLost) {
 		return &host.RunError{Host: h.cfg.Name, Argv: argv, Code: -1}
 	}
 	if errors.As(err, &run) || errors.As(err, &sudo) || errors.As(err, &away) || errors.As(err, &key) || errors.As(err, &auth) || errors.As(err, &fenced) {
@@ -305,8 +304,8 @@ func (g *gated) Write(p []byte) (int, error) {
 
 // runError converts an ssh.ExitError to *RunError or *SudoError.
 func (h *SSH) runError(argv []string, stderr string, err error) error {
-	var exit *ssh.ExitError
-	if !errors.As(err, &exit) {
+	exit, ok := errors.AsType[*ssh.ExitError](err)
+	if !ok {
 		return err
 	}
 	stderr = withoutNoise(stderr)

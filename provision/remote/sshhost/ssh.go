@@ -189,8 +189,7 @@ func lost(l *link, err error) bool {
 	if errors.As(err, &run) || errors.As(err, &fenced) || errors.Is(err, host.ErrConnectionLost) || errors.Is(err, fs.ErrNotExist) {
 		return false
 	}
-	var sudo *host.SudoError
-	if errors.As(err, &sudo) {
+	if errors.As(err, new(*host.SudoError)) {
 		return l.Dead()
 	}
 	return l.LostWith(err)
@@ -225,8 +224,7 @@ func (h *SSH) traced(ctx context.Context, x *execution, out *[]byte, err *error)
 	}
 	return func() {
 		t.Took, t.In, t.Out = time.Since(t.Began), fed.Load(), read.Load()+int64(len(*out))
-		var run *host.RunError
-		if errors.As(*err, &run) {
+		if run, ok := errors.AsType[*host.RunError](*err); ok {
 			t.Code = run.Code
 		} else if *err != nil {
 			t.Code, t.Err = -1, *err

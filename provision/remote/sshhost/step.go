@@ -97,8 +97,7 @@ func (f *follower) start(ctx context.Context) (string, error) {
 		return err
 	})
 	if err != nil {
-		var failed *host.RunError
-		if errors.As(err, &failed) {
+		if failed, ok := errors.AsType[*host.RunError](err); ok {
 			brief := *failed
 			brief.Argv = []string{"systemd-run", "--unit=" + f.unit}
 			err = &brief
@@ -157,8 +156,7 @@ func (f *follower) follow(ctx context.Context) error {
 
 // retry reports whether the connection failed, rather than the step.
 func (f *follower) retry(err error) bool {
-	var away *host.UnreachableError
-	return errors.Is(err, host.ErrConnectionLost) || errors.As(err, &away) ||
+	return errors.Is(err, host.ErrConnectionLost) || errors.As(err, new(*host.UnreachableError)) ||
 		errors.Is(err, context.Canceled) || errors.Is(err, context.DeadlineExceeded)
 }
 

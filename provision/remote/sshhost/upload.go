@@ -181,8 +181,7 @@ func commitArgs(files []host.File) []string {
 }
 
 func (h *SSH) commitError(f host.File, err error) error {
-	var run *host.RunError
-	if errors.As(err, &run) && run.Code == exitSumDiffers {
+	if run, ok := errors.AsType[*host.RunError](err); ok && run.Code == exitSumDiffers {
 		return fmt.Errorf("%s: upload: content does not match its checksum: %s", h.cfg.Name, strings.TrimSpace(run.Stderr))
 	}
 	return h.spaceError(f, h.named([]string{"upload", f.Path}, h.fileError("upload", f.Path, err)))
@@ -190,8 +189,7 @@ func (h *SSH) commitError(f host.File, err error) error {
 
 // spaceError recognises a full file system in a command's stderr.
 func (h *SSH) spaceError(f host.File, err error) error {
-	var run *host.RunError
-	if errors.As(err, &run) && strings.Contains(run.Stderr, "No space left on device") {
+	if run, ok := errors.AsType[*host.RunError](err); ok && strings.Contains(run.Stderr, "No space left on device") {
 		return &host.NoSpaceError{Host: h.cfg.Name, Path: f.Path, Need: f.Size}
 	}
 	return err

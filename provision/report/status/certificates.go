@@ -193,8 +193,8 @@ func servedCertificate(ctx context.Context, h host.Reader, address string, expec
 		name = expected.Names[0] // a kubelet's certificate has only the Node name
 	}
 	shown, err := endpoint.Handshake(ctx, h, address, &tls.Config{RootCAs: roots, ServerName: name, MinVersion: tls.VersionTLS12})
-	var refused *tls.CertificateVerificationError
-	if !errors.As(err, &refused) || len(refused.UnverifiedCertificates) == 0 {
+	refused, ok := errors.AsType[*tls.CertificateVerificationError](err)
+	if !ok || len(refused.UnverifiedCertificates) == 0 {
 		return shown, err
 	}
 	chain, between := refused.UnverifiedCertificates, x509.NewCertPool()

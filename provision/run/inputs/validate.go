@@ -93,8 +93,8 @@ func withPositions(c *inventory.Cluster, err error) error {
 // rawFieldIssues converts kubeadm's validation errors to inventory issues. It returns nil
 // unless all of them concern raw fields that the inventory sets.
 func rawFieldIssues(c *inventory.Cluster, err error) []inventory.Issue {
-	var all utilerrors.Aggregate
-	if !errors.As(err, &all) {
+	all, ok := errors.AsType[utilerrors.Aggregate](err)
+	if !ok {
 		return nil
 	}
 	var issues []inventory.Issue

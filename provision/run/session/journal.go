@@ -187,14 +187,12 @@ func (j *journal) end(ctx context.Context, s *Session, tally phase.Tally, err er
 const flushBudget = 3 * time.Second
 
 func resultOf(err error) Result {
-	var fenced *host.FencedError
-	var stopped *phase.StoppedError
 	switch {
 	case err == nil:
 		return ResultDone
-	case errors.As(err, &fenced):
+	case errors.As(err, new(*host.FencedError)):
 		return ResultTakenOver
-	case errors.As(err, &stopped):
+	case errors.As(err, new(*phase.StoppedError)):
 		return ResultStopped
 	case errors.Is(err, context.Canceled):
 		return ResultInterrupted

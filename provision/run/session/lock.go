@@ -34,8 +34,7 @@ type LockedError struct {
 }
 
 func (e *LockedError) Error() string {
-	var working *host.WorkingError
-	if errors.As(e.Err, &working) {
+	if working, ok := errors.AsType[*host.WorkingError](e.Err); ok {
 		return fmt.Sprintf("cluster %s: %s\nwhy: two operations at a time would undo each other; nothing was changed\nrun: wait for them to finish, or stop them on %s, then run the same command again",
 			e.Cluster, working, working.Host)
 	}

@@ -40,8 +40,8 @@ func MergeBastionErrors(all []error) []error {
 	var out []error
 	said := map[string]*host.BastionError{}
 	for _, err := range all {
-		var bastion *host.BastionError
-		if !errors.As(err, &bastion) {
+		bastion, ok := errors.AsType[*host.BastionError](err)
+		if !ok {
 			out = append(out, err)
 			continue
 		}

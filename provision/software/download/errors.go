@@ -27,8 +27,8 @@ func (e *Error) Unwrap() error { return e.Err }
 
 // IsNotFound reports whether a server said that it does not have the file.
 func IsNotFound(err error) bool {
-	var e *Error
-	return errors.As(err, &e) && (e.Status == http.StatusNotFound || e.Status == http.StatusGone)
+	e, ok := errors.AsType[*Error](err)
+	return ok && (e.Status == http.StatusNotFound || e.Status == http.StatusGone)
 }
 
 var (

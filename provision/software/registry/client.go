@@ -94,8 +94,8 @@ func (r *repository) login(ctx context.Context, auth authn.Authenticator, base h
 }
 
 func (r *repository) adviseLogin(err error) error {
-	var e *download.Error
-	if errors.As(err, &e) && (e.Status == http.StatusUnauthorized || e.Status == http.StatusForbidden) {
+	e, ok := errors.AsType[*download.Error](err)
+	if ok && (e.Status == http.StatusUnauthorized || e.Status == http.StatusForbidden) {
 		return fmt.Errorf("%w; if the image is private, use `docker login %s` or `podman login`", err, r.name.RegistryStr())
 	}
 	if e != nil && e.Status == http.StatusTooManyRequests {

@@ -126,8 +126,7 @@ func ShutDownAPIServer(ctx context.Context, h host.Host, ih inventory.Host) erro
 // StartKubeletAfterFailure starts the kubelet if err comes from a failed step. A step that
 // stopped the kubelet and was then killed cannot restart it.
 func StartKubeletAfterFailure(ctx context.Context, h host.Host, err error) error {
-	var ended *kubehost.StepError
-	if !errors.As(err, &ended) { // a step that is still running restarts the kubelet itself
+	if !errors.As(err, new(*kubehost.StepError)) { // a step that is still running restarts the kubelet itself
 		return err
 	}
 	return errors.Join(err, system.RunAll(ctx, h, []string{"systemctl", "start", "kubelet.service"}))

@@ -262,8 +262,7 @@ func FetchBackup(ctx context.Context, s *session.Session, o CopyOptions, name, d
 		if err == nil {
 			return r, nil
 		}
-		var local *backup.LocalError
-		if ctx.Err() != nil || errors.As(err, &local) {
+		if ctx.Err() != nil || errors.As(err, new(*backup.LocalError)) {
 			return r, err
 		}
 		failed = append(failed, err)

@@ -107,8 +107,7 @@ func (b *job) snapshot(ctx context.Context) error {
 			phase.Tell(ctx, fmt.Sprintf("warning: %s when the snapshot of %s was taken: the latest acknowledged writes may be missing; "+
 				"the backup is marked as taken without quorum", v.State, from.Host))
 		}
-		var local *backup.LocalError
-		if err == nil || ctx.Err() != nil || errors.As(err, &local) {
+		if err == nil || ctx.Err() != nil || errors.As(err, new(*backup.LocalError)) {
 			return err
 		}
 		failed[from.Host] = failure.OnHost(from.Host, err)

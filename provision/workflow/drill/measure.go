@@ -208,8 +208,7 @@ func (d *drillRun) endInjection(ctx context.Context, h host.Host) error {
 }
 
 func ignoreLost(err error) error {
-	var lost *lostInjectionError
-	if errors.As(err, &lost) {
+	if errors.As(err, new(*lostInjectionError)) {
 		return nil
 	}
 	return err

@@ -15,8 +15,8 @@ import (
 // more nodes are down, not counting newcomers, the error says what to run.
 func requireSurvivors(s *session.Session, lost []inventory.Host, newcomers []string) error {
 	err := s.RequireAll()
-	var away *session.UnreachableError
-	if !errors.As(err, &away) {
+	away, ok := errors.AsType[*session.UnreachableError](err)
+	if !ok {
 		return err
 	}
 	dead, workers := slices.Clone(lost), false

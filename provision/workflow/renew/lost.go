@@ -48,8 +48,7 @@ func Target(c *inventory.Cluster, lost []string) (*inventory.Cluster, []inventor
 // requireHosts requires every host of the session. Its error says how to skip lost ones.
 func (o Options) requireHosts(s *session.Session) error {
 	err := s.RequireAll()
-	var away *session.UnreachableError
-	if errors.As(err, &away) {
+	if away, ok := errors.AsType[*session.UnreachableError](err); ok {
 		names := slices.Concat(inventory.HostNames(o.Lost), slices.Sorted(maps.Keys(s.Down())))
 		away.Run = "power on hosts that are only off; to skip lost hosts: the same command with --lost " + strings.Join(names, ",")
 	}

@@ -123,6 +123,5 @@ func awaitSnapshotSource(ctx context.Context, s *session.Session) (now quorum.Ve
 
 // isNoSnapshotSource reports whether a backup failed because no member served a snapshot.
 func isNoSnapshotSource(err error) bool {
-	var refused *quorum.Error
-	return errors.Is(err, snapshot.ErrNoSnapshot) || errors.As(err, &refused)
+	return errors.Is(err, snapshot.ErrNoSnapshot) || errors.As(err, new(*quorum.Error))
 }

@@ -53,8 +53,7 @@ func (r *clusterReset) markResetStarted(ctx context.Context, ih inventory.Host) 
 	m := r.seen[ih.Name].Marker
 	m.TakenDown = r.note()
 	err := system.WriteJSON(ctx, r.On(ih.Name), layout.MarkerFile, 0o644, m)
-	var full *host.NoSpaceError
-	if errors.As(err, &full) {
+	if errors.As(err, new(*host.NoSpaceError)) {
 		return nil // a full disk must not block the reset
 	}
 	return err

@@ -267,8 +267,7 @@ func (c *hostChecks) staticPods(ctx context.Context, h host.Reader) error {
 
 // isNoAnswer reports whether err means that a host did not answer at all.
 func isNoAnswer(err error) bool {
-	var unreachable *host.UnreachableError
-	return errors.As(err, &unreachable) || errors.Is(err, host.ErrConnectionLost) || errors.Is(err, context.DeadlineExceeded)
+	return errors.As(err, new(*host.UnreachableError)) || errors.Is(err, host.ErrConnectionLost) || errors.Is(err, context.DeadlineExceeded)
 }
 
 func (c *hostChecks) vips(ctx context.Context, h host.Reader) {
