@@ -112,12 +112,8 @@ func watchStatus(ctx context.Context, s *session.Session, view *tables.StatusVie
 			return err
 		}
 		last = st.State
-		pause := time.NewTimer(interval)
-		select {
-		case <-ctx.Done():
-			pause.Stop()
+		if timing.Sleep(ctx, interval) != nil {
 			return exitcode.StatusError(last)
-		case <-pause.C:
 		}
 		s.Redial(ctx)
 	}

@@ -6,11 +6,11 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"sync"
 	"time"
 
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 
+	"github.com/ha-install/ha-install/provision/base/parallel"
 	"github.com/ha-install/ha-install/provision/etcd/quorum"
 	"github.com/ha-install/ha-install/templates/timing"
 )
@@ -168,7 +168,7 @@ func (m *Members) change(ctx context.Context, what string, going quorum.MemberID
 		} else {
 			last = err
 		}
-		if err := pause(ctx, actPoll); err != nil {
+		if err := timing.Sleep(ctx, actPoll); err != nil {
 			return fmt.Errorf("%s: %w (%w)", what, last, err)
 		}
 	}
@@ -210,7 +210,7 @@ func (m *Members) AwaitName(ctx context.Context, id quorum.MemberID) error {
 		if slices.ContainsFunc(list, func(o quorum.Listed) bool { return o.ID == id && o.Name != "" }) {
 			return nil
 		}
-		if pausing := pause(ctx, namePoll); pausing != nil {
+		if pausing := timing.Sleep(ctx, namePoll); pausing != nil {
 			return fmt.Errorf("waiting for member %s to start: %w", id, errors.Join(pausing, err))
 		}
 	}
@@ -271,16 +271,12 @@ func (m *Members) answering(ctx context.Context, skip []string) []seenMember {
 	ctx, cancel := timing.WithTimeout(ctx, observeBudget, timing.SurveyTrips)
 	defer cancel()
 	found := make([]seenMember, len(m.targets))
-	var wg sync.WaitGroup
-	for i, t := range m.targets {
+	parallel.Range(m.targets, func(i int, t Target) {
 		if quorum.HasURL(skip, t.PeerURL) {
-			continue
+			return
 		}
-		wg.Go(func() {
-			c, s := m.find(ctx, t, &quorum.View{Host: t.Name})
-			found[i] = seenMember{t, c, s}
-		})
-	}
-	wg.Wait()
+		c, s := m.find(ctx, t, &quorum.View{Host: t.Name})
+		found[i] = seenMember{t, c, s}
+	})
 	return slices.DeleteFunc(found, func(s seenMember) bool { return s.conn == nil })
 }

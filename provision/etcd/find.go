@@ -90,7 +90,7 @@ func (m *Members) late(ctx context.Context, t Target, patience time.Duration) <-
 		defer close(late)
 		if t.Dial != nil {
 			_, _ = m.clientTLS(ctx, t) // the own connection reports this error
-			_ = pause(ctx, patience)
+			_ = timing.Sleep(ctx, patience)
 		}
 	}()
 	return late

@@ -52,7 +52,7 @@ func (m *Members) Gate(ctx context.Context, w quorum.Want, budget time.Duration)
 			m.Probe(ctx, Options{ReadOnly: true, NoSpace: w.NoSpace})
 			wait = quorum.ElectionTimeout
 		}
-		if err := pause(ctx, wait); err != nil {
+		if err := timing.Sleep(ctx, wait); err != nil {
 			if whole.Err() != nil {
 				return last, miss.Err(w, last, whole.Err())
 			}

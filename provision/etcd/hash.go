@@ -7,9 +7,11 @@ import (
 	"sync"
 	"time"
 
+	"github.com/ha-install/ha-install/provision/base/parallel"
 	"github.com/ha-install/ha-install/provision/base/phase"
 	"github.com/ha-install/ha-install/provision/base/units"
 	"github.com/ha-install/ha-install/provision/etcd/quorum"
+	"github.com/ha-install/ha-install/templates/timing"
 )
 
 // SmallDatabase is the size up to which etcd fetches, loads or hashes a database in about a second.
@@ -53,13 +55,11 @@ func (m *Members) PreloadPeers(ctx context.Context, host string) {
 	m.mu.Lock()
 	sizes := m.sizes
 	m.mu.Unlock()
-	var peers sync.WaitGroup
-	for _, t := range m.targets {
+	parallel.Range(m.targets, func(_ int, t Target) {
 		if t.Name != host {
-			peers.Go(func() { _ = t.preload(ctx, sizes[t.Name]) })
+			_ = t.preload(ctx, sizes[t.Name])
 		}
-	}
-	peers.Wait()
+	})
 }
 
 func databaseSizes(views []quorum.View) map[string]int64 {
@@ -145,7 +145,7 @@ func (c *conn) hash(ctx context.Context, on Target, rev, size int64, o Options) 
 // answer counts as progress.
 func (c *conn) watchHash(ctx context.Context, size int64, extends bool) error {
 	answered := time.Now()
-	for pause(ctx, hashPoll) == nil {
+	for timing.Sleep(ctx, hashPoll) == nil {
 		_, err := c.list(ctx, true)
 		if err != nil && time.Since(answered) >= hashPatience {
 			return fmt.Errorf("it has been silent for %s of its hash: %s", hashPatience, reason(err))

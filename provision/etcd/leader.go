@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"github.com/ha-install/ha-install/provision/etcd/quorum"
+	"github.com/ha-install/ha-install/templates/timing"
 )
 
 // MoveLeader moves leadership to the given voter or, for 0, to the most advanced follower.
@@ -51,7 +52,7 @@ func (m *Members) MoveLeader(ctx context.Context, to quorum.MemberID, hold func(
 				return fmt.Errorf("move leader to %s: %w", to, last)
 			}
 		}
-		if err := pause(ctx, actPoll); err != nil {
+		if err := timing.Sleep(ctx, actPoll); err != nil {
 			return fmt.Errorf("move leader to %s: %w (%w)", to, last, err)
 		}
 	}
@@ -85,7 +86,7 @@ func (m *Members) HashKVAll(ctx context.Context) (quorum.Verdict, error) {
 		case v.State.HasQuorum() && v.Healthy == v.Voters:
 			return v, nil
 		}
-		if err := pause(ctx, actPoll); err != nil {
+		if err := timing.Sleep(ctx, actPoll); err != nil {
 			return v, &quorum.Error{What: "compare data", Reason: "not every voter could be asked", Verdict: v, Err: err}
 		}
 	}

@@ -242,15 +242,3 @@ func (m *Members) wasDown(peerURL string) bool {
 	defer m.mu.Unlock()
 	return !m.down[quorum.NormalURL(peerURL)].IsZero()
 }
-
-// pause waits, or returns early with the context's error.
-func pause(ctx context.Context, d time.Duration) error {
-	t := time.NewTimer(d)
-	defer t.Stop()
-	select {
-	case <-ctx.Done():
-		return ctx.Err()
-	case <-t.C:
-		return nil
-	}
-}

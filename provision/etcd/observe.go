@@ -68,7 +68,7 @@ func (m *Members) ProbeSettled(ctx context.Context, o Options) quorum.Verdict {
 	if deadline, bounded := ctx.Deadline(); bounded && time.Until(deadline) < again {
 		return v
 	}
-	if pause(ctx, quorum.ElectionTimeout) != nil {
+	if timing.Sleep(ctx, quorum.ElectionTimeout) != nil {
 		return v
 	}
 	return m.Probe(ctx, o)
@@ -239,7 +239,7 @@ func catchUp(ctx context.Context, views []quorum.View, conns []*conn) {
 			continue
 		}
 		wg.Go(func() {
-			for v.Last.AppliedIndex < ahead.AppliedIndex && pause(ctx, 20*time.Millisecond) == nil {
+			for v.Last.AppliedIndex < ahead.AppliedIndex && timing.Sleep(ctx, 20*time.Millisecond) == nil {
 				if s, err := c.status(ctx); err == nil {
 					v.Last = s
 				}

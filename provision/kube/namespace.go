@@ -76,11 +76,9 @@ func (c *Client) DeleteTempNamespace(ctx context.Context, name string, soon time
 		if apierrors.IsNotFound(err) {
 			return nil
 		}
-		select {
-		case <-waiting.Done():
+		if timing.Sleep(waiting, probePoll) != nil {
 			tell("namespace " + name + " was deleted, and is still terminating" + terminatingReasons(n))
 			return nil
-		case <-time.After(probePoll):
 		}
 	}
 }

@@ -16,6 +16,7 @@ import (
 	"time"
 
 	"github.com/ha-install/ha-install/provision/backup"
+	"github.com/ha-install/ha-install/templates/timing"
 )
 
 // bucket is a destination in memory, whose requests take time.
@@ -37,7 +38,7 @@ type upload struct {
 
 // request takes its time, and then changes or reads the bucket.
 func (b *bucket) request(ctx context.Context, bytes int, do func()) error {
-	pause(ctx, b.latency+b.perMB*time.Duration(bytes)/1e6)
+	_ = timing.Sleep(ctx, b.latency+b.perMB*time.Duration(bytes)/1e6)
 	if ctx.Err() == nil {
 		b.with(func() { b.requests++; do() })
 	}

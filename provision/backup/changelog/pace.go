@@ -4,6 +4,8 @@ import (
 	"context"
 	"fmt"
 	"time"
+
+	"github.com/ha-install/ha-install/templates/timing"
 )
 
 const (
@@ -64,7 +66,7 @@ func (w *watch) lastProbes() (last [2]probe) {
 }
 
 func (w *watch) keepProbing(ctx context.Context) {
-	for pause(ctx, w.probePeriod()); ctx.Err() == nil; pause(ctx, w.probePeriod()) {
+	for timing.Sleep(ctx, w.probePeriod()) == nil && ctx.Err() == nil {
 		_, _ = w.probe(ctx) // without an answer, the next revisions count as late
 	}
 }

@@ -13,6 +13,7 @@ import (
 
 	"github.com/ha-install/ha-install/inventory/redact"
 	"github.com/ha-install/ha-install/provision/backup"
+	"github.com/ha-install/ha-install/templates/timing"
 )
 
 // Master is what a master's files say about the cluster.
@@ -76,7 +77,7 @@ func (r *Recorder) Run(ctx context.Context) {
 		err := r.record(ctx)
 		if ctx.Err() == nil && !errors.Is(err, errWatchAgain) {
 			r.report(func(s *State) *string { return &s.Err }, err)
-			pause(ctx, r.Interval/2)
+			_ = timing.Sleep(ctx, r.Interval/2)
 		}
 	}
 	all.Wait()
@@ -89,17 +90,8 @@ func (r *Recorder) alive() {
 }
 
 func every(ctx context.Context, period time.Duration, do func(context.Context)) {
-	for pause(ctx, period); ctx.Err() == nil; pause(ctx, period) {
+	for timing.Sleep(ctx, period) == nil && ctx.Err() == nil {
 		do(ctx)
-	}
-}
-
-func pause(ctx context.Context, d time.Duration) {
-	timer := time.NewTimer(d)
-	defer timer.Stop()
-	select {
-	case <-ctx.Done():
-	case <-timer.C:
 	}
 }
 

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/ha-install/ha-install/provision/backup"
+	"github.com/ha-install/ha-install/templates/timing"
 )
 
 // Destination is a location of copies, to which the masters send the log.
@@ -50,7 +51,7 @@ type shipper struct {
 }
 
 func (s *shipper) run(ctx context.Context) {
-	pause(ctx, s.Interval) // by then the rank is known
+	_ = timing.Sleep(ctx, s.Interval) // by then the rank is known
 	var loops sync.WaitGroup
 	loops.Go(func() {
 		sending := &sender{courier: courier{shipper: s}}
@@ -59,11 +60,11 @@ func (s *shipper) run(ctx context.Context) {
 	})
 	loops.Go(func() {
 		healing := &healer{courier{shipper: s}}
-		pause(ctx, s.healPeriod())
+		_ = timing.Sleep(ctx, s.healPeriod())
 		s.repeat(ctx, healing.pass, func(err error) { s.failed(&s.healErr, err) })
 	})
 	_, rank := s.current()
-	pause(ctx, time.Duration(rank)*s.Interval)
+	_ = timing.Sleep(ctx, time.Duration(rank)*s.Interval)
 	s.repeat(ctx, s.pruneRemote, func(err error) { s.report(func(st *State) *string { return &st.Copies[s.index].PruneErr }, err) })
 	loops.Wait()
 }
@@ -75,7 +76,7 @@ func (s *shipper) repeat(ctx context.Context, pass func(context.Context, recordi
 	for ctx.Err() == nil {
 		now, _ := s.current()
 		if now.trial || now.history == "" {
-			pause(ctx, s.Interval)
+			_ = timing.Sleep(ctx, s.Interval)
 			continue
 		}
 		wait, err := pass(ctx, now)
@@ -88,7 +89,7 @@ func (s *shipper) repeat(ctx context.Context, pass func(context.Context, recordi
 		} else if wait == 0 {
 			wait, retry = retry, min(2*retry, shipIntervals*s.Interval)
 		}
-		pause(ctx, wait)
+		_ = timing.Sleep(ctx, wait)
 	}
 }
 

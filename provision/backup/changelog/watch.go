@@ -20,6 +20,7 @@ import (
 
 	"github.com/ha-install/ha-install/provision/backup"
 	"github.com/ha-install/ha-install/provision/etcd/quorum"
+	"github.com/ha-install/ha-install/templates/timing"
 )
 
 const (
@@ -68,7 +69,7 @@ func (r *Recorder) record(ctx context.Context) error {
 	receiver.Go(func() { stop(w.receive(watching)) })
 	receiver.Go(func() { w.keepProbing(watching) })
 	for watching.Err() == nil {
-		pause(watching, r.Interval)
+		_ = timing.Sleep(watching, r.Interval)
 		if err := w.tick(ctx); err != nil {
 			stop(err)
 		}

@@ -7,6 +7,8 @@ import (
 	"io"
 	"sync/atomic"
 	"time"
+
+	"github.com/ha-install/ha-install/templates/timing"
 )
 
 const (
@@ -54,10 +56,8 @@ func (l *line) promptly(ctx context.Context, extra time.Duration, requests func(
 	defer cancel(nil)
 	go func() {
 		for wait := l.timeout + extra; wait > 0; wait = l.timeout + time.Duration(l.last.Load()) - time.Since(l.opened) {
-			select {
-			case <-ctx.Done():
+			if timing.Sleep(ctx, wait) != nil {
 				return
-			case <-time.After(wait):
 			}
 		}
 		cancel(fmt.Errorf("%w for %s", errSilent, l.timeout))

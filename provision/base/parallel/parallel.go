@@ -3,6 +3,7 @@ package parallel
 
 import (
 	"cmp"
+	"sync"
 
 	"golang.org/x/sync/errgroup"
 )
@@ -35,4 +36,13 @@ func Each[T any](limit int, items []T, f func(T) error) error {
 func Map[T, R any](items []T, f func(T) R) []R {
 	results, _ := Try(All, items, func(item T) (R, error) { return f(item), nil })
 	return results
+}
+
+// Range is a range loop whose rounds all run together.
+func Range[T any](items []T, f func(i int, item T)) {
+	var calls sync.WaitGroup
+	for i, item := range items {
+		calls.Go(func() { f(i, item) })
+	}
+	calls.Wait()
 }

@@ -3,6 +3,8 @@ package phase
 import (
 	"context"
 	"time"
+
+	"github.com/ha-install/ha-install/templates/timing"
 )
 
 // Sayer returns a function that reports command output under ctx's phase.
@@ -25,13 +27,9 @@ func Announce(name, text string, data Data) Phase {
 
 // Pause waits; false when ctx ended first.
 func Pause(ctx context.Context, d time.Duration) bool {
-	t := time.NewTimer(d)
-	defer t.Stop()
-	select {
-	case <-ctx.Done():
+	if timing.Sleep(ctx, d) != nil {
 		return false
-	case <-t.C:
-		Forget(ctx)
-		return true
 	}
+	Forget(ctx)
+	return true
 }

@@ -16,6 +16,8 @@ import (
 	"slices"
 	"sync"
 	"time"
+
+	"github.com/ha-install/ha-install/provision/base/parallel"
 )
 
 // Check is a read-only condition. Name completes the sentence "waiting for ...". Run's error
@@ -102,16 +104,12 @@ func (s Stage) AskingAhead(independent func(Phase) bool) Stage {
 	phases, done := slices.Clone(s.Phases), make([]bool, len(s.Phases))
 	var first sync.Once
 	ask := func(ctx context.Context) {
-		var all sync.WaitGroup
-		for i, p := range s.Phases {
+		parallel.Range(s.Phases, func(i int, p Phase) {
 			if independent(p) {
-				all.Go(func() {
-					is, err := p.Done(ctx)
-					done[i] = is && err == nil
-				})
+				is, err := p.Done(ctx)
+				done[i] = is && err == nil
 			}
-		}
-		all.Wait()
+		})
 	}
 	for i, p := range s.Phases {
 		if independent(p) {

@@ -3,8 +3,9 @@ package phase
 import (
 	"context"
 	"slices"
-	"sync"
 	"time"
+
+	"github.com/ha-install/ha-install/provision/base/parallel"
 )
 
 // State is the planned outcome of a phase.
@@ -121,28 +122,24 @@ func (pl Planner) Make(ctx context.Context, stages []Stage) (Plan, error) {
 func (pl Planner) stage(ctx context.Context, s Stage, pending []*Phase) ([]PlannedStep, []error) {
 	steps, errs := make([]PlannedStep, len(s.Phases)), make([]error, len(s.Phases))
 	without, chains := leftOut(pl.Dropouts), s.chains()
-	var wg sync.WaitGroup
-	for _, chain := range chains {
-		wg.Go(func() {
-			pending := slices.Clip(pending)
-			for _, i := range chain {
-				p := &s.Phases[i]
-				if without[p.Host] != nil {
-					continue
-				}
-				if steps[i], errs[i] = pl.step(ctx, p, pending); errs[i] != nil {
-					return
-				}
-				if steps[i].Parallel = len(chains) > 1; steps[i].Parallel && s.follows(i) {
-					steps[i].Follows = s.Phases[i-1].ID()
-				}
-				if steps[i].pending() {
-					pending = append(pending, p)
-				}
+	parallel.Range(chains, func(_ int, chain []int) {
+		pending := slices.Clip(pending)
+		for _, i := range chain {
+			p := &s.Phases[i]
+			if without[p.Host] != nil {
+				continue
 			}
-		})
-	}
-	wg.Wait()
+			if steps[i], errs[i] = pl.step(ctx, p, pending); errs[i] != nil {
+				return
+			}
+			if steps[i].Parallel = len(chains) > 1; steps[i].Parallel && s.follows(i) {
+				steps[i].Follows = s.Phases[i-1].ID()
+			}
+			if steps[i].pending() {
+				pending = append(pending, p)
+			}
+		}
+	})
 	return steps, errs
 }
 

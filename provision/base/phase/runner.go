@@ -11,6 +11,7 @@ import (
 
 	"github.com/hashicorp/go-multierror"
 
+	"github.com/ha-install/ha-install/provision/base/parallel"
 	"github.com/ha-install/ha-install/provision/base/units"
 	"github.com/ha-install/ha-install/templates/timing"
 )
@@ -112,17 +113,13 @@ func (r *Runner) runStage(ctx context.Context, s Stage) error {
 		return nil
 	}
 	errs := make([]error, len(s.Phases))
-	var wg sync.WaitGroup
-	for _, chain := range s.chains() {
-		wg.Go(func() {
-			for _, i := range chain {
-				if errs[i] = r.runPhase(ctx, &s.Phases[i]); errs[i] != nil {
-					return
-				}
+	parallel.Range(s.chains(), func(_ int, chain []int) {
+		for _, i := range chain {
+			if errs[i] = r.runPhase(ctx, &s.Phases[i]); errs[i] != nil {
+				return
 			}
-		})
-	}
-	wg.Wait()
+		}
+	})
 	stopped := slices.Contains(errs, errStopped)
 	if excused(ctx, r.Dropouts, s, errs) {
 		errs = nil

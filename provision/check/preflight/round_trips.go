@@ -5,10 +5,10 @@ import (
 	"fmt"
 	"net/netip"
 	"slices"
-	"sync"
 	"time"
 
 	"github.com/ha-install/ha-install/inventory"
+	"github.com/ha-install/ha-install/provision/base/parallel"
 	"github.com/ha-install/ha-install/provision/check/preflight/linkprobe"
 	"github.com/ha-install/ha-install/provision/remote/host"
 	"github.com/ha-install/ha-install/templates/kubeadm"
@@ -28,16 +28,12 @@ func checkRoundTrips(ctx context.Context, all []checkedHost, hosts map[string]ho
 		return nil
 	}
 	found := make([][]Finding, len(masters))
-	var measuring sync.WaitGroup
-	for i, s := range masters {
+	parallel.Range(masters, func(i int, s checkedHost) {
 		if s.facts.Tools["perl"] { // checkLinks tells of the others
-			measuring.Go(func() {
-				others := slices.Delete(slices.Clone(masters), i, i+1)
-				found[i] = findingsFor(s.host.Name, checkRoundTrip, measureRoundTrips(ctx, s, hosts[s.host.Name], others))
-			})
+			others := slices.Delete(slices.Clone(masters), i, i+1)
+			found[i] = findingsFor(s.host.Name, checkRoundTrip, measureRoundTrips(ctx, s, hosts[s.host.Name], others))
 		}
-	}
-	measuring.Wait()
+	})
 	return slices.Concat(found...)
 }
 

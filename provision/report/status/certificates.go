@@ -14,6 +14,7 @@ import (
 
 	"github.com/ha-install/ha-install/inventory"
 	"github.com/ha-install/ha-install/provision/base/failure"
+	"github.com/ha-install/ha-install/provision/base/parallel"
 	"github.com/ha-install/ha-install/provision/base/phase"
 	"github.com/ha-install/ha-install/provision/base/units"
 	"github.com/ha-install/ha-install/provision/check/endpoint"
@@ -75,16 +76,12 @@ func CollectCertificates(ctx context.Context, s *session.Session, within time.Du
 	ctx, cancel := context.WithDeadline(ctx, s.RoundDeadline(began, certsBudget))
 	defer cancel()
 	down := make([]error, len(c.Hosts))
-	var wg sync.WaitGroup
-	for i, ih := range s.Cluster.Spec.Hosts {
-		wg.Go(func() {
-			c.Hosts[i] = HostCertificates{Name: ih.Name, Role: ih.Role, SSH: OK, Certificates: []certs.Certificate{}}
-			if down[i] = failure.OnHost(ih.Name, c.Hosts[i].read(ctx, s, ih, within)); down[i] != nil {
-				c.Hosts[i].SSH = facts.StatusText(down[i])
-			}
-		})
-	}
-	wg.Wait()
+	parallel.Range(s.Cluster.Spec.Hosts, func(i int, ih inventory.Host) {
+		c.Hosts[i] = HostCertificates{Name: ih.Name, Role: ih.Role, SSH: OK, Certificates: []certs.Certificate{}}
+		if down[i] = failure.OnHost(ih.Name, c.Hosts[i].read(ctx, s, ih, within)); down[i] != nil {
+			c.Hosts[i].SSH = facts.StatusText(down[i])
+		}
+	})
 	c.down = session.MergeBastionErrors(down)
 	c.conclude()
 	c.Took = units.Seconds(time.Since(began).Round(time.Millisecond))

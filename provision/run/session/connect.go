@@ -2,9 +2,9 @@ package session
 
 import (
 	"context"
-	"sync"
 
 	"github.com/ha-install/ha-install/inventory"
+	"github.com/ha-install/ha-install/provision/base/parallel"
 	"github.com/ha-install/ha-install/provision/remote/host"
 	"github.com/ha-install/ha-install/provision/remote/sshconn"
 	"github.com/ha-install/ha-install/provision/remote/sshhost"
@@ -31,18 +31,14 @@ func Connect(ctx context.Context, c *inventory.Cluster, baseDir string, dial Dia
 
 // dialHosts dials the hosts in parallel and records the results.
 func (s *Session) dialHosts(ctx context.Context, hosts []inventory.Host, dial Dial) {
-	var all sync.WaitGroup
-	for _, h := range hosts {
-		all.Go(func() {
-			conn, err := dial(ctx, s.Cluster, h, s.BaseDir)
-			s.mu.Lock()
-			defer s.mu.Unlock()
-			if err != nil {
-				s.down[h.Name] = err
-				return
-			}
-			s.hosts[h.Name] = conn
-		})
-	}
-	all.Wait()
+	parallel.Range(hosts, func(_ int, h inventory.Host) {
+		conn, err := dial(ctx, s.Cluster, h, s.BaseDir)
+		s.mu.Lock()
+		defer s.mu.Unlock()
+		if err != nil {
+			s.down[h.Name] = err
+			return
+		}
+		s.hosts[h.Name] = conn
+	})
 }

@@ -11,6 +11,7 @@ import (
 	"github.com/ha-install/ha-install/provision/base/phase"
 	"github.com/ha-install/ha-install/provision/machine/kubehost"
 	"github.com/ha-install/ha-install/provision/remote/host"
+	"github.com/ha-install/ha-install/templates/timing"
 )
 
 // awaitEarlierSteps waits for the steps that a killed run left running on the hosts. Call it
@@ -68,10 +69,8 @@ func AwaitSteps(ctx context.Context, s *Session, tell func(string)) error {
 				tell(name + ": waiting for steps of an earlier run: " + strings.Join(running[name], ", "))
 			}
 		}
-		select {
-		case <-ctx.Done():
+		if timing.Sleep(ctx, stepPoll) != nil {
 			return ctx.Err()
-		case <-time.After(stepPoll):
 		}
 	}
 }

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/ha-install/ha-install/inventory/redact"
+	"github.com/ha-install/ha-install/provision/base/parallel"
 	"github.com/ha-install/ha-install/provision/base/phase"
 	"github.com/ha-install/ha-install/provision/remote/host"
 	"github.com/ha-install/ha-install/templates/timing"
@@ -176,11 +177,9 @@ func (j *journal) end(ctx context.Context, s *Session, tally phase.Tally, err er
 	j.write(Entry{Event: phase.Event{Time: time.Now().UTC(), Kind: EntryEnd}, End: &e}, true)
 	ctx, cancel := timing.WithTimeout(context.WithoutCancel(ctx), flushBudget, timing.HandshakeTrips)
 	defer cancel()
-	var all sync.WaitGroup
-	for _, h := range j.to {
-		all.Go(func() { _ = h.Flush(ctx) }) // if one master misses the end, the others have it
-	}
-	all.Wait()
+	parallel.Range(j.to, func(_ int, h host.Lock) {
+		_ = h.Flush(ctx) // if one master misses the end, the others have it
+	})
 }
 
 // flushBudget limits the wait for the last line to be written.

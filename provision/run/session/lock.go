@@ -221,10 +221,8 @@ func (l *clusterLock) confirm(ctx context.Context) error {
 			l.journal.awaitSynced(ctx)
 			return nil
 		}
-		select {
-		case <-ctx.Done():
+		if timing.Sleep(ctx, confirmPoll) != nil {
 			return fmt.Errorf("the lock is not confirmed by a majority of the masters; no answer from %s: %w: %w", strings.Join(stale, ", "), host.ErrConnectionLost, ctx.Err())
-		case <-time.After(confirmPoll):
 		}
 	}
 }

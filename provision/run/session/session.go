@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/ha-install/ha-install/inventory"
+	"github.com/ha-install/ha-install/provision/base/parallel"
 	"github.com/ha-install/ha-install/provision/etcd"
 	"github.com/ha-install/ha-install/provision/kube"
 	"github.com/ha-install/ha-install/provision/remote/host"
@@ -170,21 +171,17 @@ func (s *Session) Each(ctx context.Context, hosts []inventory.Host, f func(conte
 func (s *Session) each(ctx context.Context, hosts []inventory.Host, f func(context.Context, inventory.Host, host.Host) error) map[string]error {
 	failed := map[string]error{}
 	var mu sync.Mutex
-	var group sync.WaitGroup
-	for _, ih := range s.Remaining(hosts) {
-		group.Go(func() {
-			h, err := s.Host(ih.Name)
-			if err == nil {
-				err = f(ctx, ih, h)
-			}
-			if err != nil {
-				mu.Lock()
-				failed[ih.Name] = err
-				mu.Unlock()
-			}
-		})
-	}
-	group.Wait()
+	parallel.Range(s.Remaining(hosts), func(_ int, ih inventory.Host) {
+		h, err := s.Host(ih.Name)
+		if err == nil {
+			err = f(ctx, ih, h)
+		}
+		if err != nil {
+			mu.Lock()
+			failed[ih.Name] = err
+			mu.Unlock()
+		}
+	})
 	return failed
 }
 

@@ -13,6 +13,8 @@ import (
 	"strings"
 	"syscall"
 	"time"
+
+	"github.com/ha-install/ha-install/templates/timing"
 )
 
 // File is a file with a known sum.
@@ -106,11 +108,8 @@ func lock(ctx context.Context, path string) (*os.File, error) {
 			return f, nil
 		}
 		if errors.Is(err, syscall.EWOULDBLOCK) {
-			select {
-			case <-time.After(50 * time.Millisecond):
+			if err = timing.Sleep(ctx, 50*time.Millisecond); err == nil {
 				continue
-			case <-ctx.Done():
-				err = ctx.Err()
 			}
 		}
 		f.Close()

@@ -5,6 +5,8 @@ import (
 	"net/http"
 	"strconv"
 	"time"
+
+	"github.com/ha-install/ha-install/templates/timing"
 )
 
 // budget is the time that one download has left for retries. It travels in the context, so
@@ -40,12 +42,7 @@ func (b *budget) wait(ctx context.Context, d time.Duration) bool {
 		return false
 	}
 	b.retries++
-	select {
-	case <-ctx.Done():
-		return false
-	case <-time.After(d):
-		return true
-	}
+	return timing.Sleep(ctx, d) == nil
 }
 
 func temporary(status int) bool {

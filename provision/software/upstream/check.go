@@ -9,6 +9,7 @@ import (
 	"strings"
 	"sync"
 
+	"github.com/ha-install/ha-install/provision/base/parallel"
 	"github.com/ha-install/ha-install/provision/software/bundle"
 	"github.com/ha-install/ha-install/provision/software/download"
 )
@@ -66,24 +67,20 @@ func (f *Fetcher) checkNew(ctx context.Context, r Request, arch string, results 
 		return slices.ContainsFunc(results, func(c Checked) bool { return c.Name == p.name && c.Arch == arch })
 	})
 	more := make([]Checked, len(parts))
-	var group sync.WaitGroup
-	for i, p := range parts {
-		group.Go(func() {
-			items, err := f.fetchPart(ctx, arch, p)
-			if problems.add(err); err != nil {
-				more[i] = failedCheck(p.name, arch, err)
-				return
-			}
-			from := items[0].Origin
-			more[i] = Checked{Name: p.name, Arch: arch, Status: CheckOK, Detail: Proof(from)}
-			if text, found := warned.Load(f.shown(from.URL)); found {
-				more[i].Status, more[i].Detail = "differs", fmt.Sprint(text)
-			} else if err := f.compareTag(ctx, from); err != nil {
-				more[i].Status, more[i].Detail = "differs", err.Error()
-			}
-		})
-	}
-	group.Wait()
+	parallel.Range(parts, func(i int, p part) {
+		items, err := f.fetchPart(ctx, arch, p)
+		if problems.add(err); err != nil {
+			more[i] = failedCheck(p.name, arch, err)
+			return
+		}
+		from := items[0].Origin
+		more[i] = Checked{Name: p.name, Arch: arch, Status: CheckOK, Detail: Proof(from)}
+		if text, found := warned.Load(f.shown(from.URL)); found {
+			more[i].Status, more[i].Detail = "differs", fmt.Sprint(text)
+		} else if err := f.compareTag(ctx, from); err != nil {
+			more[i].Status, more[i].Detail = "differs", err.Error()
+		}
+	})
 	return append(results, more...)
 }
 

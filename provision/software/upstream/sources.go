@@ -7,8 +7,8 @@ import (
 	"path"
 	"slices"
 	"strings"
-	"sync"
 
+	"github.com/ha-install/ha-install/provision/base/parallel"
 	"github.com/ha-install/ha-install/provision/software/distribution"
 	"github.com/ha-install/ha-install/provision/software/download"
 )
@@ -27,11 +27,7 @@ func (f *Fetcher) Sources(ctx context.Context, r Request) ([]Source, error) {
 	for _, arch := range r.Architectures {
 		parts, err := f.catalog(ctx, r, arch)
 		found, failed := make([][]string, len(parts)), make([]error, len(parts))
-		var group sync.WaitGroup
-		for i, p := range parts {
-			group.Go(func() { found[i], failed[i] = p.sources(ctx, arch) })
-		}
-		group.Wait()
+		parallel.Range(parts, func(i int, p part) { found[i], failed[i] = p.sources(ctx, arch) })
 		var problems signatureProblems
 		failed = slices.DeleteFunc(append(failed, err), problems.add)
 		if err := errors.Join(append(failed, problems.report(f.settings.SkipSignatures))...); err != nil {

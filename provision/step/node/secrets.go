@@ -9,12 +9,12 @@ import (
 	"io/fs"
 	"path"
 	"slices"
-	"sync"
 	"time"
 
 	"github.com/ha-install/ha-install/inventory"
 	"github.com/ha-install/ha-install/provision/backup"
 	"github.com/ha-install/ha-install/provision/base/failure"
+	"github.com/ha-install/ha-install/provision/base/parallel"
 	"github.com/ha-install/ha-install/provision/base/phase"
 	"github.com/ha-install/ha-install/provision/kube/pki"
 	"github.com/ha-install/ha-install/provision/machine/hostfiles"
@@ -239,11 +239,9 @@ func ReadSecrets(ctx context.Context, h state.FileReader, cluster string, carrie
 		return nil, err
 	}
 	contents, errs := make([][]byte, len(pki.Names)), make([]error, len(pki.Names))
-	var reads sync.WaitGroup
-	for i, name := range pki.Names {
-		reads.Go(func() { contents[i], errs[i] = h.ReadFile(ctx, path.Join(kubehost.PKIDir, name)) })
-	}
-	reads.Wait()
+	parallel.Range(pki.Names, func(i int, name string) {
+		contents[i], errs[i] = h.ReadFile(ctx, path.Join(kubehost.PKIDir, name))
+	})
 	ca, err := pki.Load(func(name string) ([]byte, error) {
 		i := slices.Index(pki.Names, name)
 		return contents[i], errs[i]

@@ -186,23 +186,19 @@ type CopyDestination struct {
 func SendTo(ctx context.Context, e backup.Entry, places []CopyDestination, tell func(CopyResult)) ([]CopyResult, *CopiesError) {
 	made := make([]CopyResult, len(places))
 	var mu sync.Mutex
-	var all sync.WaitGroup
-	for i, place := range places {
-		all.Go(func() {
-			c := &made[i]
-			c.Place, c.Bytes = place.Name, e.Manifest.Bytes()
-			began := time.Now()
-			c.There, c.err = place.Send(ctx, e)
-			c.Took = units.Seconds(time.Since(began).Round(time.Millisecond))
-			if c.err != nil {
-				c.Err = c.err.Error()
-			}
-			mu.Lock()
-			defer mu.Unlock()
-			tell(*c)
-		})
-	}
-	all.Wait()
+	parallel.Range(places, func(i int, place CopyDestination) {
+		c := &made[i]
+		c.Place, c.Bytes = place.Name, e.Manifest.Bytes()
+		began := time.Now()
+		c.There, c.err = place.Send(ctx, e)
+		c.Took = units.Seconds(time.Since(began).Round(time.Millisecond))
+		if c.err != nil {
+			c.Err = c.err.Error()
+		}
+		mu.Lock()
+		defer mu.Unlock()
+		tell(*c)
+	})
 	failed := &CopiesError{Path: e.Path, Places: len(places)}
 	for _, c := range made {
 		if c.err != nil {

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/ha-install/ha-install/inventory"
+	"github.com/ha-install/ha-install/provision/base/parallel"
 	"github.com/ha-install/ha-install/provision/base/phase"
 	"github.com/ha-install/ha-install/provision/check/gate"
 	"github.com/ha-install/ha-install/provision/kube"
@@ -100,19 +101,15 @@ func watch(ctx context.Context, s *session.Session, work func(context.Context) e
 
 // leaveOutSick asks host by host, so that one which the repair needs does not keep the others in.
 func leaveOutSick(ctx context.Context, s *session.Session) {
-	var asking sync.WaitGroup
-	for _, ih := range s.Connected(s.Cluster.Spec.Hosts) {
-		asking.Go(func() {
-			// A host that cannot be spared fails the step by itself.
-			_ = s.EachOrLeaveOut(ctx, []inventory.Host{ih}, func(ctx context.Context, ih inventory.Host, _ host.Host) error {
-				ctx, cancel := timing.WithTimeout(ctx, verdictTimeout, timing.SurveyTrips)
-				defer cancel()
-				p := gate.UnlessSick(s, ih, phase.Phase{Gate: []phase.Check{daemonsRun(s, ih)}})
-				return phase.Wait(ctx, p.Gate[0])
-			})
+	parallel.Range(s.Connected(s.Cluster.Spec.Hosts), func(_ int, ih inventory.Host) {
+		// A host that cannot be spared fails the step by itself.
+		_ = s.EachOrLeaveOut(ctx, []inventory.Host{ih}, func(ctx context.Context, ih inventory.Host, _ host.Host) error {
+			ctx, cancel := timing.WithTimeout(ctx, verdictTimeout, timing.SurveyTrips)
+			defer cancel()
+			p := gate.UnlessSick(s, ih, phase.Phase{Gate: []phase.Check{daemonsRun(s, ih)}})
+			return phase.Wait(ctx, p.Gate[0])
 		})
-	}
-	asking.Wait()
+	})
 }
 
 func daemonsRun(s *session.Session, ih inventory.Host) phase.Check {

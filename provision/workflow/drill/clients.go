@@ -5,7 +5,6 @@ import (
 	"context"
 	"fmt"
 	"slices"
-	"sync"
 	"time"
 
 	"k8s.io/client-go/rest"
@@ -115,11 +114,7 @@ func (c clients) reports(ctx context.Context) ([]probe.Report, error) {
 	ctx, cancel := timing.WithTimeout(context.WithoutCancel(ctx), namespaceBudget, timing.StepTrips)
 	defer cancel()
 	reports, errs := make([]probe.Report, len(c)), make([]error, len(c))
-	var all sync.WaitGroup
-	for i, p := range c {
-		all.Go(func() { reports[i], errs[i] = p.Stop(ctx) })
-	}
-	all.Wait()
+	parallel.Range(c, func(i int, p *probe.Probe) { reports[i], errs[i] = p.Stop(ctx) })
 	return reports, phase.Join(errs...)
 }
 

@@ -35,10 +35,7 @@ func (d *drillRun) awaitNewLeader(ctx context.Context, what string, hit victims)
 				if what != Etcd {
 					pause = leasePoll
 				}
-				select {
-				case <-asking.Done():
-				case <-time.After(pause):
-				}
+				_ = timing.Sleep(asking, pause)
 			}
 		})
 	}

@@ -12,6 +12,7 @@ import (
 
 	"github.com/ha-install/ha-install/inventory"
 	"github.com/ha-install/ha-install/provision/base/oneshot"
+	"github.com/ha-install/ha-install/provision/base/parallel"
 	"github.com/ha-install/ha-install/provision/base/phase"
 	"github.com/ha-install/ha-install/provision/base/units"
 	"github.com/ha-install/ha-install/provision/kube"
@@ -64,11 +65,9 @@ func nameWithARecord(n inventory.Network) string {
 
 func (l lookups) end(ctx context.Context) ([]Lookups, error) {
 	counts, errs := make([]Lookups, len(l)), make([]error, len(l))
-	var all sync.WaitGroup
-	for i, stop := range l {
-		all.Go(func() { counts[i], errs[i] = stop(ctx) })
-	}
-	all.Wait()
+	parallel.Range(l, func(i int, stop func(context.Context) (Lookups, error)) {
+		counts[i], errs[i] = stop(ctx)
+	})
 	return counts, errors.Join(errs...)
 }
 

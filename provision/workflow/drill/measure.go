@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/ha-install/ha-install/inventory"
+	"github.com/ha-install/ha-install/provision/base/parallel"
 	"github.com/ha-install/ha-install/provision/base/phase"
 	"github.com/ha-install/ha-install/provision/base/units"
 	"github.com/ha-install/ha-install/provision/check/gate"
@@ -158,11 +159,7 @@ func (e *lostInjectionError) Error() string {
 func (d *drillRun) injectAll(ctx context.Context, sc Scenario, all victims) (repair func(context.Context) error, _ error) {
 	onEach := func(do func(i int) error) error {
 		errs := make([]error, len(all))
-		var each sync.WaitGroup
-		for i := range all {
-			each.Go(func() { errs[i] = do(i) })
-		}
-		each.Wait()
+		parallel.Range(all, func(i int, _ inventory.Host) { errs[i] = do(i) })
 		return errors.Join(errs...)
 	}
 	repairs := make([]func(context.Context) error, len(all))
@@ -245,12 +242,7 @@ func (d *drillRun) watch(ctx context.Context, s observedFault, failed time.Time)
 			}
 		})
 	}
-	all.Go(func() {
-		select {
-		case <-watching.Done():
-		case <-time.After(minFaultDuration):
-		}
-	})
+	_ = timing.Sleep(watching, minFaultDuration)
 	all.Wait()
 	for _, w := range s.urls {
 		w.awaitAnswer(watching)

@@ -242,10 +242,8 @@ func (w *workload) retryOnAnyAPI(ctx context.Context, try func(context.Context, 
 				return true
 			}
 		}
-		select {
-		case <-ctx.Done():
+		if timing.Sleep(ctx, podPoll) != nil {
 			return false
-		case <-time.After(podPoll):
 		}
 	}
 }
