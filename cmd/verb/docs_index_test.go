@@ -10,8 +10,7 @@ func TestTheIndexListsEveryPage(t *testing.T) {
 	index := readPage(t, "../docs/README.md")
 	for _, file := range manualPages(t) {
 		dir, name := filepath.Split(file)
-		moved := strings.HasPrefix(readPage(t, file), "This page has moved")
-		if dir == "../docs/" && name != "README.md" && !moved && !strings.Contains(index, "]("+name) {
+		if dir == "../docs/" && name != "README.md" && !strings.Contains(index, "]("+name) {
 			t.Errorf("docs/README.md does not link to %s", name)
 		}
 	}

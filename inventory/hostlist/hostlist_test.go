@@ -72,7 +72,7 @@ func TestAWrittenInventoryHasTheListedHosts(t *testing.T) {
 		head, _, _ = strings.Cut(head, "\n  ssh:\n")
 		var both [2]string
 		for i, text := range []string{written, head + "\n  hostsFrom: " + name + "\n"} {
-			c, _, err := inventory.ParseWith("f", []byte(text), Lister("testdata/inventory.yaml"))
+			c, _, err := inventory.ParseWith("f", []byte(text), lister("testdata/inventory.yaml", new(List), false))
 			if err != nil {
 				t.Fatalf("%s: %v", name, err)
 			}

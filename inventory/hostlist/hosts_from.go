@@ -12,10 +12,7 @@ import (
 	"github.com/ha-install/ha-install/inventory/strictyaml"
 )
 
-// Lister reads spec.hostsFrom for the inventory in a file. It returns no notes; ParseInventory does.
-func Lister(inventoryFile string) inventory.Lister { return lister(inventoryFile, new(List), false) }
-
-// lister is Lister, and keeps the whole list in read.
+// lister reads spec.hostsFrom for the inventory in a file, and keeps the whole list in read.
 func lister(inventoryFile string, read *List, noGuess bool) inventory.Lister {
 	return func(name string) ([]inventory.ListedHost, error) {
 		base := filepath.Dir(inventoryFile)

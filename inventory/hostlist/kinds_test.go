@@ -223,7 +223,7 @@ func TestPathsOfKeys(t *testing.T) {
 			t.Fatal(err)
 		}
 		checkSays(t, r.existing, everything(s), "identityFiles: ["+r.ofInit+"]|group_vars is not read, because it is not beside")
-		hosts, err := Lister("cluster.yaml")("inventory/hosts.ini")
+		hosts, err := lister("cluster.yaml", new(List), false)("inventory/hosts.ini")
 		if err != nil || hosts[0].SSH.IdentityFiles[0] != r.ofHostsFrom {
 			t.Errorf("%s: hostsFrom gives %v, %v", r.existing, hosts, err)
 		}

@@ -63,7 +63,12 @@ func TestARenamedBackup(t *testing.T) {
 	if r, err := Verify(bg, renamed, Expected{Cluster: "prod"}); err != nil || !r.Whole {
 		t.Errorf("%v, %v", r.Damage, err)
 	}
-	fates, err := store.PlanPrune(bg, "prod", Rule{Keep: 1}, time.Now())
+	all, err := store.List()
+	if err != nil {
+		t.Fatal(err)
+	}
+	owner := Owner{Also: []quorum.MemberID{all[0].Manifest.ClusterID}}
+	fates, err := store.PlanPrune(bg, owner, "prod", Rule{Keep: 1}, time.Now())
 	if err != nil || len(fates) != 3 {
 		t.Fatalf("%v, %v", fates, err)
 	}

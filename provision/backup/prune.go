@@ -92,22 +92,13 @@ func inDays(d time.Duration) string {
 	return d.String()
 }
 
-// PlanPrune runs Decide on the store's backups. It removes nothing.
-func (s Store) PlanPrune(ctx context.Context, cluster string, r Rule, now time.Time) ([]PruneDecision, error) {
-	return s.planPrune(ctx, cluster, r, now, func([]Entry) func(Manifest) bool { return nil })
-}
-
-// PlanPruneOf is PlanPrune for the histories of one owner.
-func (s Store) PlanPruneOf(ctx context.Context, o Owner, cluster string, r Rule, now time.Time) ([]PruneDecision, error) {
-	return s.planPrune(ctx, cluster, r, now, o.Past)
-}
-
-func (s Store) planPrune(ctx context.Context, cluster string, r Rule, now time.Time, ours func([]Entry) func(Manifest) bool) ([]PruneDecision, error) {
+// PlanPrune runs Decide on the store's backups of one owner's histories. It removes nothing.
+func (s Store) PlanPrune(ctx context.Context, o Owner, cluster string, r Rule, now time.Time) ([]PruneDecision, error) {
 	all, err := s.List()
 	if err != nil {
 		return nil, err
 	}
-	fates := DecideAmong(all, ours(all), cluster, r, now, func(e Entry) bool {
+	fates := DecideAmong(all, o.Past(all), cluster, r, now, func(e Entry) bool {
 		report, verifying := Verify(ctx, e.Path, Expected{Cluster: cluster})
 		err = errors.Join(err, verifying)
 		return report.Whole

@@ -11,9 +11,8 @@ const (
 	// MaxAge is how old the last sample may be when we act on it.
 	MaxAge = 10 * time.Second
 
-	PreGateBudget     = 60 * time.Second // before a mutation
-	JoinGateBudget    = 8 * time.Minute  // after a join
-	RestartGateBudget = 5 * time.Minute  // after one static pod's restart
+	PreGateBudget  = 60 * time.Second // before a mutation
+	JoinGateBudget = 8 * time.Minute  // after a join
 
 	observeBudget = 6 * time.Second // a whole observation, whatever hangs
 )

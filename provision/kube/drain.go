@@ -78,13 +78,6 @@ func (c *Client) Drain(ctx context.Context, node string, o DrainOptions) error {
 	}
 }
 
-// UnmanagedPods returns a Node's pods that no controller would recreate.
-// They block a Drain without Force.
-func (c *Client) UnmanagedPods(ctx context.Context, node string) ([]BlockedPod, error) {
-	_, unmanaged, err := c.PodsToEvict(ctx, node)
-	return unmanaged, err
-}
-
 // PodsToEvict returns the pods that a Drain of the Node would evict, sorted by namespace and name,
 // and those of them that no controller would recreate.
 func (c *Client) PodsToEvict(ctx context.Context, node string) (pods []corev1.Pod, unmanaged []BlockedPod, err error) {

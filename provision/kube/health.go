@@ -241,32 +241,6 @@ func NodeState(n *corev1.Node) string {
 	return "has not reported yet"
 }
 
-// ControlPlaneHasImages checks that a node's static pods run the given image tags, by component. The
-// error names those that do not.
-func (c *Client) ControlPlaneHasImages(ctx context.Context, node string, tags map[string]string) error {
-	pods, err := c.staticPods(ctx, node)
-	if err != nil {
-		return fmt.Errorf("static pods of %s: %w", node, err)
-	}
-	runs := map[string]string{}
-	for _, p := range pods {
-		if state := podState(&p); len(p.Spec.Containers) == 1 && podRuns(state) {
-			image := p.Spec.Containers[0].Image
-			runs[p.Labels["component"]] = image[strings.LastIndex(image, ":")+1:]
-		}
-	}
-	var bad []string
-	for _, component := range Components {
-		if runs[component] != tags[component] || tags[component] == "" {
-			bad = append(bad, fmt.Sprintf("%s (runs %q, wanted %q)", component, runs[component], tags[component]))
-		}
-	}
-	if len(bad) > 0 {
-		return fmt.Errorf("control plane of %s: %s", node, strings.Join(bad, ", "))
-	}
-	return nil
-}
-
 // KubeletHasVersion checks that a Node reports this kubelet version.
 func (c *Client) KubeletHasVersion(ctx context.Context, node, version string) error {
 	n, err := c.CoreV1().Nodes().Get(ctx, node, metav1.GetOptions{})

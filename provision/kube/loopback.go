@@ -45,26 +45,6 @@ func askLoopback(ctx context.Context, d Dialer, port, path string) error {
 	return askHealth(ctx, d, "https://"+net.JoinHostPort("127.0.0.1", port)+path)
 }
 
-// ProbeControlPlane runs the kubelet's startup and readiness probes, through d, on a node's
-// static pods that are not ready yet. The error names the first that fails.
-//
-// Deprecated: It sees only components that have a mirror pod. Use gate.ComponentsHealthy.
-func (c *Client) ProbeControlPlane(ctx context.Context, node string, d Dialer) error {
-	pods, err := c.staticPods(ctx, node)
-	if err != nil {
-		return fmt.Errorf("static pods of %s: %w", node, err)
-	}
-	for _, p := range pods {
-		if podState(&p) == podReady {
-			continue
-		}
-		if err := ProbePod(ctx, d, &p); err != nil {
-			return err
-		}
-	}
-	return nil
-}
-
 // ProbePod runs a pod's startup and readiness probes through d, as its kubelet would. It skips
 // probes that do not use HTTP.
 func ProbePod(ctx context.Context, d Dialer, p *corev1.Pod) error {

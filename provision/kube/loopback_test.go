@@ -20,8 +20,6 @@ import (
 
 	corev1 "k8s.io/api/core/v1"
 	"k8s.io/apimachinery/pkg/util/intstr"
-
-	"github.com/ha-install/ha-install/test/fake/kubeapi"
 )
 
 // to dials one address, whatever is asked for.
@@ -62,17 +60,16 @@ func TestComponentHealth(t *testing.T) {
 }
 
 // Only the kubelet's own probes make a pod ready.
-func TestProbeControlPlaneUsesTheKubeletsProbes(t *testing.T) {
+func TestProbePodUsesTheKubeletsProbes(t *testing.T) {
 	for _, row := range []struct {
-		name, state string
+		name        string
 		clients     tls.ClientAuthType // what the component requires of clients
 		code        int
 		asked, want string
 	}{
-		{"it answers", "running", tls.NoClientCert, 200, "/livez /readyz", ""},
-		{"its informers have not synced", "running", tls.NoClientCert, 500, "/livez", "kube-scheduler-cp-1 does not answer its kubelet's probes: 500 Internal Server Error: informer-sync"},
-		{"it requires a client certificate, which the kubelet does not send", "running", tls.RequireAnyClientCert, 200, "", "does not answer its kubelet's probes: "},
-		{"its kubelet has found it ready", "ready", tls.NoClientCert, 500, "", ""},
+		{"it answers", tls.NoClientCert, 200, "/livez /readyz", ""},
+		{"its informers have not synced", tls.NoClientCert, 500, "/livez", "kube-scheduler-cp-1 does not answer its kubelet's probes: 500 Internal Server Error: informer-sync"},
+		{"it requires a client certificate, which the kubelet does not send", tls.RequireAnyClientCert, 200, "", "does not answer its kubelet's probes: "},
 	} {
 		var asked []string
 		s := httptest.NewUnstartedServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
@@ -83,15 +80,14 @@ func TestProbeControlPlaneUsesTheKubeletsProbes(t *testing.T) {
 		s.TLS, s.Config.ErrorLog = &tls.Config{ClientAuth: row.clients}, log.New(io.Discard, "", 0)
 		s.StartTLS()
 		defer s.Close()
-		api, client := newAPI(t)
-		setStaticPod(api, "cp-1", "kube-scheduler", row.state)
-		pod := api.Get("pods", "kube-system", "kube-scheduler-cp-1")
-		probe := func(path string) kubeapi.Object {
-			return kubeapi.Object{"httpGet": kubeapi.Object{"host": "127.0.0.1", "path": path, "port": "probe-port", "scheme": "HTTPS"}}
+		probe := func(path string) *corev1.Probe {
+			get := &corev1.HTTPGetAction{Host: "127.0.0.1", Path: path, Port: intstr.FromString("probe-port"), Scheme: "HTTPS"}
+			return &corev1.Probe{ProbeHandler: corev1.ProbeHandler{HTTPGet: get}}
 		}
-		pod["spec"].(kubeapi.Object)["containers"] = []any{kubeapi.Object{"name": "kube-scheduler", "startupProbe": probe("/livez"), "readinessProbe": probe("/readyz")}}
-		api.Set("pods", "kube-system", "kube-scheduler-cp-1", pod)
-		wantError(t, client.ProbeControlPlane(t.Context(), "cp-1", to(s.Listener.Addr().String())), row.want)
+		pod := &corev1.Pod{}
+		pod.Name = "kube-scheduler-cp-1"
+		pod.Spec.Containers = []corev1.Container{{StartupProbe: probe("/livez"), ReadinessProbe: probe("/readyz")}}
+		wantError(t, ProbePod(t.Context(), to(s.Listener.Addr().String()), pod), row.want)
 		if got := strings.Join(asked, " "); got != row.asked {
 			t.Errorf("%s: asked for %q, want %q", row.name, got, row.asked)
 		}

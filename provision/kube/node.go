@@ -11,15 +11,6 @@ import (
 	"k8s.io/client-go/util/retry"
 )
 
-// NodeHas says whether a Node has the labels and taints.
-func (c *Client) NodeHas(ctx context.Context, name string, labels map[string]string, taints []corev1.Taint) (bool, error) {
-	n, err := c.CoreV1().Nodes().Get(ctx, name, metav1.GetOptions{})
-	if err != nil {
-		return false, err
-	}
-	return !addLabelsAndTaints(n, labels, taints), nil
-}
-
 // AddLabelsAndTaints adds labels and taints to a Node and leaves all others alone.
 func (c *Client) AddLabelsAndTaints(ctx context.Context, name string, labels map[string]string, taints []corev1.Taint) error {
 	return retry.RetryOnConflict(retry.DefaultRetry, func() error {

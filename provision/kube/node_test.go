@@ -1,7 +1,6 @@
 package kube
 
 import (
-	"slices"
 	"testing"
 
 	"github.com/google/go-cmp/cmp"
@@ -60,23 +59,10 @@ func TestAddLabelsAndTaintsRetriesOnConflict(t *testing.T) {
 	setNode(api, "w-1", "", nil)
 	api.Fail("PUT nodes", 409)
 	labels := map[string]string{"rack": "3"}
-	if has, err := client.NodeHas(t.Context(), "w-1", labels, nil); has || err != nil {
-		t.Errorf("before: %t, %v", has, err)
-	}
 	if err := client.AddLabelsAndTaints(t.Context(), "w-1", labels, nil); err != nil {
 		t.Fatal(err)
 	}
-	if has, err := client.NodeHas(t.Context(), "w-1", labels, nil); !has || err != nil {
-		t.Errorf("after: %t, %v", has, err)
-	}
-}
-
-func TestNodeUIDsAreSorted(t *testing.T) {
-	api, client := newAPI(t)
-	setNode(api, "b", "", nil)
-	setNode(api, "a", "", nil)
-	got, err := client.NodeUIDs(t.Context())
-	if err != nil || len(got) != 2 || !slices.IsSorted(got) {
-		t.Errorf("%q, %v", got, err)
+	if n, err := client.CoreV1().Nodes().Get(t.Context(), "w-1", metav1.GetOptions{}); err != nil || n.Labels["rack"] != "3" {
+		t.Errorf("after: %v, %v", n, err)
 	}
 }

@@ -2,8 +2,6 @@ package kube
 
 import (
 	"context"
-	"slices"
-	"sort"
 
 	corev1 "k8s.io/api/core/v1"
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
@@ -48,20 +46,4 @@ func (c *Client) Note(ctx context.Context, key, value string) error {
 		_, err = maps.Update(ctx, cm, metav1.UpdateOptions{})
 		return err
 	})
-}
-
-// NodeUIDs are the UIDs of all Nodes but the named ones, sorted.
-func (c *Client) NodeUIDs(ctx context.Context, except ...string) ([]string, error) {
-	list, err := c.CoreV1().Nodes().List(ctx, metav1.ListOptions{})
-	if err != nil {
-		return nil, err
-	}
-	uids := make([]string, 0, len(list.Items))
-	for _, n := range list.Items {
-		if !slices.Contains(except, n.Name) {
-			uids = append(uids, string(n.UID))
-		}
-	}
-	sort.Strings(uids)
-	return uids, nil
 }

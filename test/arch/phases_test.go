@@ -6,7 +6,6 @@ import (
 	"go/types"
 	"slices"
 	"strconv"
-	"strings"
 	"testing"
 )
 
@@ -33,8 +32,7 @@ func TestAfterListsNamePhases(t *testing.T) {
 func TestOnlyATurnTakesAMasterOut(t *testing.T) {
 	allowed := map[string][]string{
 		"balancer.Drain":       {"provision/step/controlplane/turn.go"},
-		"balancer.DrainToStop": {"provision/step/controlplane/turn.go", "provision/step/controlplane/leadership.go"}, // the deprecated TakeOut
-		"TakeOut":              nil,
+		"balancer.DrainToStop": {"provision/step/controlplane/turn.go"},
 	}
 	seen := 0
 	for _, s := range sources(t) {
@@ -43,7 +41,7 @@ func TestOnlyATurnTakesAMasterOut(t *testing.T) {
 			if !ok || !s.product() {
 				return true
 			}
-			name := strings.TrimPrefix(types.ExprString(call.Fun), "controlplane.")
+			name := types.ExprString(call.Fun)
 			if files, guarded := allowed[name]; guarded {
 				if seen++; !slices.Contains(files, s.path) {
 					t.Errorf("%s calls %s; use a controlplane.Turn", s.set.Position(call.Pos()), name)

@@ -86,7 +86,7 @@ func newBackupPrune() *cobra.Command {
 		rule := backup.Rule{Keep: keep, Younger: time.Duration(min(days, duration.MostDays)) * duration.Day}
 		owner := ownerOf(cluster)
 		owner.Also = histories
-		fates, err := store.PlanPruneOf(c.Context(), owner, cluster.Metadata.Name, rule, time.Now())
+		fates, err := store.PlanPrune(c.Context(), owner, cluster.Metadata.Name, rule, time.Now())
 		if err != nil {
 			return err
 		}
@@ -152,7 +152,7 @@ func pruneCopies(
 	defer end()
 	rows := []prunedCopyRow{}
 	var failed error
-	for _, p := range snapshot.PruneCopiesOf(c.Context(), s, owner, o, rule, time.Now(), dry) {
+	for _, p := range snapshot.PruneCopies(c.Context(), s, owner, o, rule, time.Now(), dry) {
 		if p.Err != nil {
 			failed = errors.Join(failed, fmt.Errorf("%w was not pruned: %w", exitcode.ErrCopies, p.Err))
 		}

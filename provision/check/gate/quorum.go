@@ -67,14 +67,9 @@ func AllMastersVote(s *session.Session) phase.Check {
 	}}
 }
 
-// Allow checks quorum afresh, predicts the effect of op, and prints both. It returns an
-// *quorum.Error if op is unsafe.
-func Allow(ctx context.Context, s *session.Session, op quorum.Operation, budget time.Duration) (quorum.Verdict, error) {
-	return AllowWith(ctx, s, op, quorum.Want{}, budget)
-}
-
-// AllowWith checks that op is safe and that the conditions in want hold.
-func AllowWith(ctx context.Context, s *session.Session, op quorum.Operation, want quorum.Want, budget time.Duration) (quorum.Verdict, error) {
+// Allow checks quorum afresh, predicts the effect of op, and prints both. It returns a
+// *quorum.Error if op is unsafe, or if a condition in want does not hold.
+func Allow(ctx context.Context, s *session.Session, op quorum.Operation, want quorum.Want, budget time.Duration) (quorum.Verdict, error) {
 	want.Op, want.Watch = &op, ReportWaiting(ctx)
 	v, err := s.Etcd.Gate(ctx, want, budget)
 	if err != nil {

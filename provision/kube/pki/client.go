@@ -13,8 +13,6 @@ import (
 	"strings"
 	"time"
 
-	"k8s.io/client-go/tools/clientcmd"
-	clientcmdapi "k8s.io/client-go/tools/clientcmd/api"
 	"k8s.io/client-go/util/keyutil"
 
 	"github.com/ha-install/ha-install/templates"
@@ -40,14 +38,9 @@ func (s *CASet) ClientCertificate(now time.Time, cn string, orgs []string, ttl t
 // nodeUser starts the common name of a kubelet's certificates.
 const nodeUser = "system:node:"
 
-// NodeCertificate signs a kubelet's key for serving under the Node's name and address, as Kubernetes'
+// NodeCertificate signs a kubelet's key for serving under the Node's name and addresses, as Kubernetes'
 // kubelet-serving signer would. It is no login.
-func (s *CASet) NodeCertificate(now time.Time, node string, address netip.Addr, key crypto.PublicKey, ttl time.Duration) ([]byte, error) {
-	return s.NodeCertificateFor(now, node, []netip.Addr{address}, key, ttl)
-}
-
-// NodeCertificateFor is NodeCertificate for a node with an address in each family.
-func (s *CASet) NodeCertificateFor(now time.Time, node string, addresses []netip.Addr, key crypto.PublicKey, ttl time.Duration) ([]byte, error) {
+func (s *CASet) NodeCertificate(now time.Time, node string, addresses []netip.Addr, key crypto.PublicKey, ttl time.Duration) ([]byte, error) {
 	var ips []net.IP
 	for _, address := range addresses {
 		ips = append(ips, address.AsSlice())
@@ -87,22 +80,6 @@ func (a authority) issue(template *x509.Certificate, key crypto.PublicKey) (cert
 		return nil, fmt.Errorf("certificate %s: %w", template.Subject.CommonName, err)
 	}
 	return certPEM(cert), nil
-}
-
-// Kubeconfig returns a kubeconfig with one cluster and one user, everything
-// embedded: server is host:port, name the cluster's. It is a secret.
-func Kubeconfig(server, name string, ca, cert, key []byte) ([]byte, error) {
-	user := name + "-admin"
-	config := clientcmdapi.NewConfig()
-	config.Clusters[name] = &clientcmdapi.Cluster{Server: "https://" + server, CertificateAuthorityData: ca}
-	config.AuthInfos[user] = &clientcmdapi.AuthInfo{ClientCertificateData: cert, ClientKeyData: key}
-	config.Contexts[name] = &clientcmdapi.Context{Cluster: name, AuthInfo: user}
-	config.CurrentContext = name
-	data, err := clientcmd.Write(*config)
-	if err != nil {
-		return nil, fmt.Errorf("kubeconfig %s: %w", name, err)
-	}
-	return data, nil
 }
 
 // NewEncryptionKey makes the key for templates.EncryptionConfig.

@@ -18,6 +18,7 @@ import (
 	"time"
 
 	"k8s.io/client-go/tools/clientcmd"
+	clientcmdapi "k8s.io/client-go/tools/clientcmd/api"
 
 	"github.com/ha-install/ha-install/templates"
 )
@@ -231,18 +232,6 @@ func TestClientCertificate(t *testing.T) {
 	if pair.Leaf.NotAfter.After(s.ca.cert.NotAfter) {
 		t.Errorf("it outlives its CA: %s", pair.Leaf.NotAfter)
 	}
-
-	data, err := Kubeconfig("198.51.100.100:6443", "prod", s.CAPEM(), cert, key)
-	if err != nil {
-		t.Fatal(err)
-	}
-	config, err := clientcmd.RESTConfigFromKubeConfig(data)
-	if err != nil {
-		t.Fatal(err)
-	}
-	if config.Host != "https://198.51.100.100:6443" || string(config.CAData) != string(s.CAPEM()) || string(config.CertData) != string(cert) {
-		t.Errorf("got %v", config)
-	}
 }
 
 func TestExpiry(t *testing.T) {
@@ -251,7 +240,9 @@ func TestExpiry(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	admin, err := Kubeconfig("cp-1:6443", "prod", s.CAPEM(), cert, key)
+	admin, err := clientcmd.Write(clientcmdapi.Config{
+		AuthInfos: map[string]*clientcmdapi.AuthInfo{"admin": {ClientCertificateData: cert, ClientKeyData: key}},
+	})
 	if err != nil {
 		t.Fatal(err)
 	}

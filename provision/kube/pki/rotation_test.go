@@ -39,7 +39,7 @@ func rotations(t *testing.T) map[string]*Rotation {
 
 func TestAReissuedCertificateVerifiesAgainstEitherCA(t *testing.T) {
 	key := sets[1].etcd.key // any RSA key
-	old, err := sets[0].NodeCertificate(today, "cp-1", netip.MustParseAddr("198.51.100.21"), key.Public(), 48*time.Hour)
+	old, err := sets[0].NodeCertificate(today, "cp-1", []netip.Addr{netip.MustParseAddr("198.51.100.21")}, key.Public(), 48*time.Hour)
 	if err != nil {
 		t.Fatal(err)
 	}

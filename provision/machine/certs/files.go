@@ -15,7 +15,6 @@ const (
 	APIServer         = "kube-apiserver"
 	ControllerManager = "kube-controller-manager"
 	Scheduler         = "kube-scheduler"
-	Kubelet           = "kubelet"
 )
 
 // File is a PEM file or a kubeconfig with a client certificate.

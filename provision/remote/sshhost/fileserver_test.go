@@ -7,14 +7,13 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
-	"strings"
 	"testing"
 
 	"github.com/ha-install/ha-install/provision/remote/host"
 	"github.com/ha-install/ha-install/test/fake/sshd"
 )
 
-func TestOpenStreamsAFile(t *testing.T) {
+func TestFilesStreamsAFile(t *testing.T) {
 	t.Parallel()
 	h, _ := dial(t, sshd.Options{}, "root")
 	want := bytes.Repeat([]byte("0123456789abcdef"), 20_000) // more than one request
@@ -22,7 +21,11 @@ func TestOpenStreamsAFile(t *testing.T) {
 	if err := os.WriteFile(file, want, 0o600); err != nil {
 		t.Fatal(err)
 	}
-	r, err := host.Open(t.Context(), h, file)
+	files, err := host.Files(t.Context(), h)
+	if err != nil {
+		t.Fatal(err)
+	}
+	r, err := files.ReadAhead(file)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -30,8 +33,11 @@ func TestOpenStreamsAFile(t *testing.T) {
 	if err := errors.Join(err, r.Close()); err != nil || !bytes.Equal(got, want) {
 		t.Errorf("%d bytes, want %d: %v", len(got), len(want), err)
 	}
-	if _, err := host.Open(t.Context(), h, file+"-not"); !errors.Is(err, fs.ErrNotExist) || !strings.Contains(err.Error(), h.Name()) {
+	if _, err := files.ReadAhead(file + "-not"); !errors.Is(err, fs.ErrNotExist) {
 		t.Errorf("one that is not there: %v", err)
+	}
+	if err := files.Close(); err != nil {
+		t.Error(err)
 	}
 	if _, err := h.ReadFile(t.Context(), file); err != nil { // the session is the host's own, and stays
 		t.Error(err)

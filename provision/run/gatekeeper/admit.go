@@ -76,12 +76,6 @@ const (
 	Refuses Action = "X"
 )
 
-// The verbs of a Workflow that ha-install does not have itself.
-const (
-	OtherVerb   = "(other)"
-	OtherRepair = "(other repair)" // with DuringRestore
-)
-
 // rule gives some verbs their action in one state.
 type rule struct {
 	action Action
@@ -123,9 +117,6 @@ func (r rule) because(why string) rule {
 	r.why = why
 	return r
 }
-
-// Verbs returns the verbs that have a row, sorted.
-func Verbs() []string { return slices.Sorted(slices.Values(verbs)) }
 
 // Row returns a verb's actions by State, or nil.
 func Row(verb string) (row []Action) {

@@ -15,7 +15,7 @@ var verbs = slices.Concat(upgrades, keys, schedules, adoption, []string{
 	"apply", "replace", "remove", "recover", "restore", "restore objects", "reset",
 	"migrate endpoint", "migrate network", "migrate addresses", "certs renew", "certs rotate-ca", "certs turn",
 	"reboot", "maintenance begin", "maintenance end", "shutdown", "start", "drill",
-	"etcd defragment", "etcd move-leader", "etcd alarms disarm", OtherVerb, OtherRepair,
+	"etcd defragment", "etcd move-leader", "etcd alarms disarm",
 })
 
 // The reasons that hold in several states.
@@ -47,14 +47,14 @@ var table = [States]column{
 	FormerEndpoint: {"The inventory has the endpoint from before a change", []rule{
 		leadsOn("migrate endpoint"),
 		runs("certs turn").and(adoption...),
-		warns("restore", "restore objects", "reset", "drill", "etcd alarms disarm", "etcd defragment", OtherVerb, OtherRepair),
+		warns("restore", "restore objects", "reset", "drill", "etcd alarms disarm", "etcd defragment"),
 		limited("recover").because("it only rebuilds etcd, and joins no master"),
 	}, refuses().because("it would take the new endpoint away from its clients, or restart masters behind its back")},
 
 	OtherEndpoint: {"The inventory has another endpoint or VIP", []rule{
 		leadsOn("migrate endpoint"),
 		runs("certs turn").and(adoption...),
-		warns("restore objects", "reset", "etcd alarms disarm", "etcd defragment", "etcd move-leader", OtherVerb, OtherRepair).and(schedules...),
+		warns("restore objects", "reset", "etcd alarms disarm", "etcd defragment", "etcd move-leader").and(schedules...),
 		limited("migrate addresses").because("the endpoint may change only because it moves with the hosts"),
 	}, refuses().because("it would set hosts up for an endpoint that no certificate names, or wait for it in vain")},
 
@@ -85,20 +85,20 @@ var table = [States]column{
 
 	UnlistedMaster: {"The inventory lacks a master that runs", []rule{
 		runs("certs turn").and(adoption...),
-		warns("restore objects", "reset", "etcd alarms disarm", "etcd defragment", "etcd move-leader", OtherVerb, OtherRepair).and(schedules...),
+		warns("restore objects", "reset", "etcd alarms disarm", "etcd defragment", "etcd move-leader").and(schedules...),
 	}, refuses().because("it would cut that master off, or leave it with other data")},
 
 	AddressChange: {"A change of addresses was interrupted", []rule{
 		leadsOn("migrate addresses"),
 		runs("reset", "certs turn"),
-		warns("certs renew", "etcd alarms disarm", OtherRepair),
+		warns("certs renew", "etcd alarms disarm"),
 		limited("recover").because("it only resumes a rebuild of etcd that the change has begun"),
 		limited("maintenance end").because(onlyBalancers),
 	}, refuses().because("members know each other at different addresses, so a start or a write could split etcd")},
 
 	Restore: {"A restore or a recovery was interrupted", []rule{
 		leadsOn("restore", "recover", "migrate addresses"),
-		runs("reset", OtherRepair),
+		runs("reset"),
 		warns("etcd alarms disarm"),
 		limited("certs renew").because("it only writes files, and restarts nothing"),
 		limited("maintenance end").because(onlyBalancers),
@@ -171,7 +171,7 @@ var table = [States]column{
 	MasterOut: {"A master is out of service", []rule{
 		leadsOn("maintenance end"),
 		runs("reset", "migrate addresses", "certs turn", "adopt"),
-		warns("restore objects", "start", "etcd alarms disarm", "etcd move-leader", OtherVerb, OtherRepair),
+		warns("restore objects", "start", "etcd alarms disarm", "etcd move-leader"),
 		limited("apply", "replace", "remove", "recover", "reboot", "maintenance begin", "shutdown").
 			because("it runs only if it is about that master, or takes no second one out of quorum"),
 		limited("etcd defragment").

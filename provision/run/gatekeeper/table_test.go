@@ -17,7 +17,7 @@ import (
 var update = flag.Bool("update", false, "write the manual's tables again")
 
 func TestEveryVerbHasEveryCell(t *testing.T) {
-	for _, verb := range Verbs() {
+	for _, verb := range sortedVerbs() {
 		row := Row(verb)
 		if len(row) != int(States) || slices.ContainsFunc(row, func(a Action) bool { return words[a] == "" }) {
 			t.Errorf("%s has the cells %q, want one action for each of %d states", verb, row, States)
@@ -30,7 +30,9 @@ func TestEveryVerbHasEveryCell(t *testing.T) {
 	}
 }
 
-// A verb without a row would get the lenient one of other programs' workflows.
+func sortedVerbs() []string { return slices.Sorted(slices.Values(verbs)) }
+
+// A verb without a row could never run.
 func TestEveryWorkflowHasARow(t *testing.T) {
 	declares := regexp.MustCompile(`(?:session\.Workflow\{Verb: |node\.OnRunningCluster\(|return onMembers\(|:= onMembers\()([^,]+),`)
 	computed := map[string][]string{
@@ -52,7 +54,7 @@ func TestEveryWorkflowHasARow(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	found := []string{OtherVerb, OtherRepair}
+	var found []string
 	for dir, text := range sources {
 		for _, m := range declares.FindAllStringSubmatch(text, -1) {
 			verbs, known := computed[filepath.Base(dir)+": "+m[1]]
@@ -65,8 +67,8 @@ func TestEveryWorkflowHasARow(t *testing.T) {
 			found = append(found, verbs...)
 		}
 	}
-	if slices.Sort(found); !slices.Equal(slices.Compact(found), Verbs()) {
-		t.Errorf("the workflows are\n%q, the rows\n%q", slices.Compact(found), Verbs())
+	if slices.Sort(found); !slices.Equal(slices.Compact(found), sortedVerbs()) {
+		t.Errorf("the workflows are\n%q, the rows\n%q", slices.Compact(found), sortedVerbs())
 	}
 }
 
@@ -83,7 +85,7 @@ func TestNoTwoOperationsBlockEachOther(t *testing.T) {
 	for first := AddressChange; first < States; first++ {
 		for second := first; second < States; second++ {
 			found := in(slices.Compact([]State{first, second})...)
-			if !slices.ContainsFunc(Verbs(), func(verb string) bool {
+			if !slices.ContainsFunc(sortedVerbs(), func(verb string) bool {
 				a, row := Admit(verb, found), Row(verb)
 				return (row[first] == Resumes || row[second] == Resumes) && a.Refusal == nil && a.Limit == nil
 			}) {
@@ -164,12 +166,12 @@ func TestNoOperationKeepsTheRepairsOut(t *testing.T) {
 
 var words = map[Action]string{Runs: "Runs", Warns: "Warns", Resumes: "Next command", Limited: "Limited", Refuses: "Refuses"}
 
-// listed leaves out the verbs of other programs, and names the upgrades as one.
+// listed names the upgrades as one, and the schedules too.
 func listed(verbs []string) string {
 	var names []string
 	for _, verb := range verbs {
 		switch {
-		case verb == OtherVerb, verb == OtherRepair, slices.Contains(upgrades[1:], verb), verb == schedules[1]:
+		case slices.Contains(upgrades[1:], verb), verb == schedules[1]:
 		case verb == "certs turn":
 			names = append(names, "the renewal timer")
 		default:

@@ -49,15 +49,3 @@ func (s *Session) RequireCurrentEndpoint() error {
 	}
 	return gatekeeper.FormerEndpointConflict(s.endpointChange, s.Cluster.EndpointSettings()).OrNil()
 }
-
-// RequireSettledEndpoint refuses while a run that changes the endpoint is interrupted. Between its
-// two runs, it passes.
-//
-// Deprecated: a Workflow asks that before Begin.
-func (s *Session) RequireSettledEndpoint() error {
-	e := s.endpointChange
-	if err := s.RequireCurrentEndpoint(); err != nil || e == nil || e.Stage == state.EndpointMoved {
-		return err
-	}
-	return gatekeeper.InterruptedChange(e)
-}

@@ -3,6 +3,7 @@ package session
 import (
 	"context"
 	"crypto/tls"
+	"fmt"
 	"maps"
 	"net"
 	"slices"
@@ -63,14 +64,12 @@ func (s *Session) Readmit(ctx context.Context) error {
 
 // admit returns the table's refusal, or the warnings with which the verb goes on.
 func (w Workflow) admit(ctx context.Context, s *Session, job Job) (warnings []string, err error) {
+	if gatekeeper.Row(w.Verb) == nil {
+		return nil, fmt.Errorf("the gatekeeper has no row for the verb %q", w.Verb)
+	}
 	*s.admission = admission{verb: w.Verb, whole: s, without: job.Without, outage: w.outageOf(s, job)}
 	if s.admission.outage != nil && w.Outage.Prepare != nil {
 		w.Outage.Prepare(s)
-	}
-	if gatekeeper.Row(w.Verb) == nil {
-		if s.admission.verb = gatekeeper.OtherVerb; w.DuringRestore {
-			s.admission.verb = gatekeeper.OtherRepair
-		}
 	}
 	if err := s.Readmit(phase.Reusing(ctx)); err != nil {
 		return nil, err

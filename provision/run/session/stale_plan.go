@@ -24,19 +24,10 @@ func (e *StalePlanError) Error() string {
 		"\nrun: review and approve a new plan: the same command on a terminal, ha-install plan INVENTORY, or ha-install upgrade --plan INVENTORY"
 }
 
-// ForArchitecture is in the name of an input that is the software of another architecture than the first node's.
-// It counts only if the approved plan has it, because the plans of earlier releases have none.
-const ForArchitecture = " for the architecture "
-
 // CheckUnchanged returns a *StalePlanError if now differs from p.
 func (p Plan) CheckUnchanged(now Plan) error {
 	if p.Digest == now.Digest {
 		return nil
-	}
-	now.Inputs = maps.Clone(now.Inputs)
-	maps.DeleteFunc(now.Inputs, func(name, _ string) bool { return strings.Contains(name, ForArchitecture) && p.Inputs[name] == "" })
-	if digest, err := now.digest(); err != nil || p.Digest == digest {
-		return err
 	}
 	var differ []string
 	if p.Cluster != now.Cluster {

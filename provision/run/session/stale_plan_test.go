@@ -101,17 +101,3 @@ func TestCheckUnchanged(t *testing.T) {
 		})
 	}
 }
-
-func TestAnEarlierReleasesPlanNeedsNoOtherArchitecture(t *testing.T) {
-	planOf := func(inputs map[string]string) Plan {
-		p := Plan{Inputs: inputs}
-		p.Digest, _ = p.digest()
-		return p
-	}
-	saved := planOf(map[string]string{"the bundle": "a"})
-	for added, stale := range map[string]bool{"the bundle" + ForArchitecture + "arm64": false, "the addon shop": true} {
-		if err := saved.CheckUnchanged(planOf(map[string]string{"the bundle": "a", added: "b"})); (err != nil) != stale {
-			t.Errorf("with %s: %v", added, err)
-		}
-	}
-}

@@ -19,8 +19,6 @@ import (
 type Workflow struct {
 	// Verb names the operation in the lock, the journal and the gatekeeper's table.
 	Verb string
-	// DuringRestore lets a verb that the table lacks run while a restore is unfinished.
-	DuringRestore bool
 	// Outage lets the verb restart a cluster's only master. Without it, the verb refuses.
 	Outage *Outage
 	// Includes selects the hosts that the verb works on even while they are out of service. It goes on

@@ -80,8 +80,6 @@ type Loader struct {
 	Downloads  *download.Client
 	Bundle     *bundle.Bundle // optional; what it has is not downloaded
 	Entries    string         // optional: a directory that keeps what repositories' indexes say of the charts
-	// Deprecated: no temporary file is written.
-	Scratch string
 }
 
 // Load downloads an addon if need be, and reads it.

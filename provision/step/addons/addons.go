@@ -26,14 +26,6 @@ import (
 	"github.com/ha-install/ha-install/templates/timing"
 )
 
-// Stages is Steps without any consent, and without the check.
-//
-// Deprecated: use Steps.
-func Stages(k *node.Kit) []phase.Stage {
-	_, stages := Steps(k, Consent{})
-	return stages
-}
-
 // Steps installs the addons in order, and then deletes what no addon has any more. The check belongs
 // before a run's first change: it refuses what the stages would refuse later.
 func Steps(k *node.Kit, consent Consent) (phase.Check, []phase.Stage) {

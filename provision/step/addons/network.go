@@ -4,8 +4,6 @@ import (
 	"context"
 
 	"github.com/ha-install/ha-install/provision/base/phase"
-	"github.com/ha-install/ha-install/provision/kube"
-	"github.com/ha-install/ha-install/provision/kube/netplugin"
 	"github.com/ha-install/ha-install/provision/software/addonsource"
 	"github.com/ha-install/ha-install/provision/step/node"
 	"github.com/ha-install/ha-install/templates/timing"
@@ -53,11 +51,6 @@ func InstallNetwork(k *node.Kit, name string, chart func(context.Context) (*addo
 
 func explainNetwork(a *addonsource.Source) []phase.Change {
 	return []phase.Change{{Kind: phase.ChangeObject, Name: "Helm release " + a.Home() + "/" + a.Name, Text: "the pod network, in version " + a.Version}}
-}
-
-// HasNetwork reports whether InstallNetwork has begun to install that release, and nothing has removed it.
-func HasNetwork(ctx context.Context, client *kube.Client, release string) (bool, error) {
-	return netplugin.HasRelease(ctx, client, release)
 }
 
 // RemoveNetwork deletes a release of InstallNetwork, which no pod may use any more.

@@ -117,11 +117,6 @@ func drainedMasters(ctx context.Context, s *session.Session, masters []inventory
 	}), nil
 }
 
-// Readmit returns a master to the balancers once its API server, queried directly, stays ready.
-//
-// Deprecated: Use ReadmitAfter, so that a plan can predict the readmission.
-func Readmit(k *node.Kit, ih inventory.Host) phase.Phase { return ReadmitAfter(k, ih) }
-
 // ReadmitAfter returns a master to the balancers once its API server, queried directly, stays
 // ready. draining names the earlier phases that drain it.
 func ReadmitAfter(k *node.Kit, ih inventory.Host, draining ...string) phase.Phase {

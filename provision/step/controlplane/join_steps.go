@@ -218,7 +218,7 @@ const promoteBudget = 3 * time.Minute
 // it once it has caught up.
 func addMember(ctx context.Context, k *node.Kit, ih inventory.Host) error {
 	op := quorum.Operation{Kind: quorum.OpAddLearner, Host: ih.Name, PeerURL: layout.PeerURL(ih), HostEmpty: true}
-	verdict, err := gate.Allow(ctx, k.Session, op, etcd.PreGateBudget)
+	verdict, err := gate.Allow(ctx, k.Session, op, quorum.Want{}, etcd.PreGateBudget)
 	if err != nil {
 		return err
 	}
@@ -305,7 +305,8 @@ func promoteLearner(ctx context.Context, k *node.Kit, ih inventory.Host, id quor
 	if err := phase.Wait(starting, gate.EtcdServes(k.Session, ih)); err != nil {
 		return err
 	}
-	if _, err := gate.Allow(ctx, k.Session, quorum.Operation{Kind: quorum.OpPromote, Host: ih.Name, ID: id}, promoteBudget); err != nil {
+	promotion := quorum.Operation{Kind: quorum.OpPromote, Host: ih.Name, ID: id}
+	if _, err := gate.Allow(ctx, k.Session, promotion, quorum.Want{}, promoteBudget); err != nil {
 		return err
 	}
 	promoting, cancel := timing.WithTimeout(ctx, promoteBudget, timing.SurveyTrips)

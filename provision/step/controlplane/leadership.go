@@ -16,7 +16,6 @@ import (
 	"github.com/ha-install/ha-install/provision/machine/layout"
 	"github.com/ha-install/ha-install/provision/remote/host"
 	"github.com/ha-install/ha-install/provision/run/session"
-	"github.com/ha-install/ha-install/provision/step/balancer"
 	"github.com/ha-install/ha-install/templates/timing"
 )
 
@@ -232,16 +231,3 @@ func (w *lineChannelWriter) Write(p []byte) (int, error) {
 
 // MoveLeaderTimeout bounds one transfer of etcd leadership.
 const MoveLeaderTimeout = 10 * time.Second
-
-// TakeOut prepares a master for a restart of its API server or etcd that clients do not
-// notice. It moves etcd leadership away and drains the master on every balancer. It fails
-// unless all other masters are up on all balancers. Existing connections stay until the
-// API server's graceful shutdown. The "readmit" phase ends the drain.
-//
-// Deprecated: Use a Turn, which also checks before, proves afterwards and ends the drain.
-func TakeOut(ctx context.Context, s *session.Session, ih inventory.Host) error {
-	if err := MoveLeadershipFrom(ctx, s, ih); err != nil {
-		return err
-	}
-	return balancer.DrainToStop(ctx, s, ih)
-}

@@ -65,6 +65,6 @@ func (t *activeTurn) beginOutage(ctx context.Context) error {
 	}
 	op, want := t.operation()
 	op.Force, want.Voters = true, 1
-	_, err := gate.AllowWith(ctx, t.s, op, want, etcd.PreGateBudget)
+	_, err := gate.Allow(ctx, t.s, op, want, etcd.PreGateBudget)
 	return err
 }

@@ -259,7 +259,7 @@ func (t *activeTurn) passGate(ctx context.Context) error {
 		return t.beginOutage(ctx)
 	}
 	op, want := t.operation()
-	_, err := gate.AllowWith(ctx, t.s, op, want, etcd.PreGateBudget)
+	_, err := gate.Allow(ctx, t.s, op, want, etcd.PreGateBudget)
 	return err
 }
 

@@ -137,13 +137,6 @@ func (b *batch) member(p phase.Phase) phase.Phase {
 // Uncordon lifts the drainer's cordon, once the Node is ready.
 func (d *Drainer) Uncordon(ih inventory.Host) phase.Phase { return Uncordon(d.Session, ih, d.Owner) }
 
-// Drain cordons a Node in the name of owner and evicts its pods. The caller sets Done.
-//
-// Deprecated: Use a Drainer, which also waits for the evicted workloads.
-func Drain(s *session.Session, name, owner string, o kube.DrainOptions) phase.Phase {
-	return (&Drainer{Session: s, Owner: owner, Options: o, Workloads: Patience{Ignore: true}}).Drain(name)
-}
-
 // Uncordon lifts the cordon of owner, once the Node is ready.
 func Uncordon(s *session.Session, ih inventory.Host, owner string) phase.Phase {
 	return phase.Phase{

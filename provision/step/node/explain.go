@@ -69,19 +69,6 @@ func containsGeneratedCA(k *Kit, f host.File) bool {
 		bytes.Contains(f.Content, []byte(k.Secrets.CA.Fingerprint()))
 }
 
-// ExplainDaemon returns the planned start of a stopped unit, or verb for one whose files change.
-//
-// Deprecated: each step explains its own units.
-func ExplainDaemon(unit, verb string, changed, up bool) []phase.Change {
-	switch {
-	case !up:
-		return []phase.Change{{Kind: phase.ChangeStart, Name: unit}}
-	case changed:
-		return []phase.Change{{Kind: verb, Name: unit}}
-	}
-	return nil
-}
-
 // ExplainPendingReloads returns plan entries for files that are up to date but have a reload
 // pending.
 func ExplainPendingReloads(explained []phase.Change, changed []string) []phase.Change {

@@ -150,12 +150,7 @@ ctr -n k8s.io images import - && sync
 `
 
 // MissingImages returns the bundle's images that a host lacks or has with another digest.
-func MissingImages(ctx context.Context, k *Kit, ih inventory.Host) ([]bundle.Item, error) {
-	return MissingImagesWith(ctx, k, ih)
-}
-
-// MissingImagesWith is MissingImages for a run that also needs optional images.
-func MissingImagesWith(ctx context.Context, k *Kit, ih inventory.Host, purposes ...string) ([]bundle.Item, error) {
+func MissingImages(ctx context.Context, k *Kit, ih inventory.Host, purposes ...string) ([]bundle.Item, error) {
 	due, err := findImagesDue(ctx, k, ih, purposes)
 	return due.missing, err
 }
@@ -177,7 +172,7 @@ func findImagesDue(ctx context.Context, k *Kit, ih inventory.Host, purposes []st
 
 // wantedImages returns the bundle's images that a host needs in this run.
 func wantedImages(ctx context.Context, k *Kit, ih inventory.Host, purposes []string) ([]bundle.Item, error) {
-	etcdStep := slices.Contains(purposes, bundle.PurposeEtcdStep) || k.NeedsEtcdStep
+	etcdStep := slices.Contains(purposes, bundle.PurposeEtcdStep)
 	items, err := k.ItemsOf(ctx, ih)
 	if err != nil {
 		return nil, err

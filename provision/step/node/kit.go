@@ -29,8 +29,6 @@ type Kit struct {
 	Facts         map[string]HostFacts // by host
 	MovedFrom     []string             // the former addresses of hosts; set by migrate addresses
 	renderCache   sync.Map             // cache of kubeadm documents and network manifests
-	// Deprecated: pass bundle.PurposeEtcdStep to ImagesWith.
-	NeedsEtcdStep bool
 	// Deprecated: call SurveyForPreview.
 	PlansAsAdopted bool
 	StartingPoint
@@ -184,7 +182,7 @@ func (k *Kit) SoftwareInputs(name string) map[string]any {
 	values := map[string]any{name: first}
 	for _, arch := range k.Bundle.Architectures() {
 		if !slices.Contains(first.Architectures(), arch) {
-			values[name+session.ForArchitecture+arch] = k.Bundle.OfArch(arch).Manifest()
+			values[name+" for the architecture "+arch] = k.Bundle.OfArch(arch).Manifest()
 		}
 	}
 	return values

@@ -59,7 +59,7 @@ func sign(k *Kit, ih inventory.Host, rule ServingCertRule) phase.Phase {
 	return phase.Phase{
 		Name: "serving-certificate", Host: ih.Name, Done: done,
 		Do: func(ctx context.Context) error {
-			signed, err := k.Secrets.CA.NodeCertificateFor(time.Now(), ih.Name, ih.IPs(), old.PublicKey, ServingCertLifetime)
+			signed, err := k.Secrets.CA.NodeCertificate(time.Now(), ih.Name, ih.IPs(), old.PublicKey, ServingCertLifetime)
 			if err == nil {
 				_, err = k.On(ih.Name).Upload(ctx, host.File{Path: certs.KubeletServer, Mode: 0o644, Content: signed})
 			}

@@ -130,14 +130,11 @@ func missedCAs(ctx context.Context, s *session.Session) (all []string) {
 	return all
 }
 
-// Preflight is the first phase. It reports the findings of all hosts before any change.
-func Preflight(k *Kit) phase.Phase { return PreflightWith(k, preflight.Options{Balancers: true}) }
-
 // preflightTimeout outlasts the limits of preflight's own questions, whose errors name the host.
 const preflightTimeout = 3 * time.Minute
 
-// PreflightWith is Preflight with the caller's options.
-func PreflightWith(k *Kit, options preflight.Options) phase.Phase {
+// Preflight is the first phase. It reports the findings of all hosts before any change.
+func Preflight(k *Kit, options preflight.Options) phase.Phase {
 	return preflightFor(k, options, nil)
 }
 

@@ -57,7 +57,7 @@ func RequireSameNetwork(ctx context.Context, k *node.Kit, client *kube.Client) e
 		return phase.Final(err)
 	}
 	if cni.Plugin == inventory.CNIFlannel {
-		return requireFlannelPort(running.Flannel, cni.OverlayPort())
+		return phase.Final(netplugin.FlannelPortConflict(running.Flannel, cni.OverlayPort()).OrNil())
 	}
 	return RequireSameCilium(ctx, k, client, running)
 }

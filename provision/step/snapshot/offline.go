@@ -10,7 +10,6 @@ import (
 	"github.com/ha-install/ha-install/provision/base/failure"
 	"github.com/ha-install/ha-install/provision/base/phase"
 	"github.com/ha-install/ha-install/provision/etcd/quorum"
-	"github.com/ha-install/ha-install/provision/run/session"
 )
 
 // Offline is a snapshot file on a master, made from the data of a member that does not answer.
@@ -25,13 +24,6 @@ type Offline struct {
 	Download func(context.Context, io.Writer) error
 	// Whole means that it is from the most recent log of a majority, and so has every acknowledged write.
 	Whole bool
-}
-
-// ImportInPhase is TakeInPhase for an offline snapshot. It marks the backup as taken
-// without quorum.
-func ImportInPhase(ctx context.Context, s *session.Session, o Options, from Offline) (Result, error) {
-	b := newClusterJob(s, o)
-	return b.runInPhase(ctx, b.steps(func(ctx context.Context) error { return b.importOffline(ctx, from) }))
 }
 
 // importOffline makes an offline snapshot that of the backup.

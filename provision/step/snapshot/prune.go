@@ -19,19 +19,11 @@ type PrunedCopy struct {
 	Err error // from the removal, or from the location itself (the decision is then empty)
 }
 
-// PruneCopies applies a retention rule to each location separately and, unless dry,
-// deletes the surplus oldest first. The newest copy counts towards the rule only after a
+// PruneCopies applies a retention rule to the owner's current history at each location separately and,
+// unless dry, deletes the surplus oldest first. The newest copy counts towards the rule only after a
 // full read. Older copies count if they are complete: their manifests were written after a read-back.
-func PruneCopies(ctx context.Context, s *session.Session, o CopyOptions, r backup.Rule, now time.Time, dry bool) []PrunedCopy {
-	return pruneCopies(ctx, s, o, PruneOptions{Rule: r, Now: now, dry: dry})
-}
-
-// PruneCopiesOf is PruneCopies for the owner's current history.
-func PruneCopiesOf(ctx context.Context, s *session.Session, owner backup.Owner, o CopyOptions, r backup.Rule, now time.Time, dry bool) []PrunedCopy {
-	return pruneCopies(ctx, s, o, PruneOptions{Rule: r, Now: now, dry: dry, owner: &owner})
-}
-
-func pruneCopies(ctx context.Context, s *session.Session, o CopyOptions, how PruneOptions) []PrunedCopy {
+func PruneCopies(ctx context.Context, s *session.Session, owner backup.Owner, o CopyOptions, r backup.Rule, now time.Time, dry bool) []PrunedCopy {
+	how := PruneOptions{Rule: r, Now: now, dry: dry, owner: &owner}
 	all := parallel.Map(copyLocations(s, o), func(place CopyLocation) (pruned []PrunedCopy) {
 		err := place.Use(ctx, func(p *copies.Place) (err error) {
 			pruned, err = PruneAt(ctx, p, s.Cluster.Metadata.Name, how)

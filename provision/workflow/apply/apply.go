@@ -144,7 +144,7 @@ func Stages(k *node.Kit, hooks Hooks) []phase.Stage {
 }
 
 func checkAndMark(k *node.Kit, hooks Hooks) []phase.Stage {
-	stages := []phase.Stage{phase.One(node.PreflightWith(k, preflight.Options{Balancers: true, AddsIPv6: hooks.AddsIPv6}))}
+	stages := []phase.Stage{phase.One(node.Preflight(k, preflight.Options{Balancers: true, AddsIPv6: hooks.AddsIPv6}))}
 	if k.Established { // firewalls first: a closed one may be why the cluster is not healthy
 		agree := checkExistingCluster(k, hooks)
 		agree.Gate = append(agree.Gate, hooks.Checks...)

@@ -65,7 +65,7 @@ func joinOnly(k *node.Kit, lacks timers.Lacks) []phase.Stage {
 	joining := bareMasters(k)
 	_, bare := k.SplitByInService(k.Cluster.Spec.Hosts) // with the balancers
 	return slices.Concat([]phase.Stage{
-		phase.One(node.PreflightWith(k, preflight.Options{Balancers: true, AddsIPv6: k.Admission().Has(gatekeeper.AddIPv6)})),
+		phase.One(node.Preflight(k, preflight.Options{Balancers: true, AddsIPv6: k.Admission().Has(gatekeeper.AddIPv6)})),
 	}, node.OpenFirewalls(k), []phase.Stage{
 		phase.One(phase.Phase{Name: "agree", Gate: []phase.Check{gate.QuorumWhileJoining(k.Session, "before any change"), mastersStillMembers(k)}}),
 		k.InParallel(bare, node.MarkOwned),

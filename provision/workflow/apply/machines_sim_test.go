@@ -121,7 +121,7 @@ func TestTheKernelsExtraModulesAreInstalledAndChecked(t *testing.T) {
 		k.Cluster.Spec.Software.Source = inventory.SourceUpstream
 		worker, _ := c.HostByName("w-1")
 		again := node.PreflightAgain(k)[0].Phases[0].Gate[0]
-		if err := node.Preflight(k).Gate[0].Run(ctx); err != nil {
+		if err := node.Preflight(k, preflight.Options{Balancers: true}).Gate[0].Run(ctx); err != nil {
 			t.Fatal(err)
 		}
 		if err := node.InstallSoftware(k, worker).Do(ctx); err != nil || h.Packages[extra] != "installed" {

@@ -15,6 +15,7 @@ import (
 	"github.com/ha-install/ha-install/provision/base/units"
 	"github.com/ha-install/ha-install/provision/check/gate"
 	"github.com/ha-install/ha-install/provision/etcd"
+	"github.com/ha-install/ha-install/provision/etcd/quorum"
 	"github.com/ha-install/ha-install/provision/remote/host"
 	"github.com/ha-install/ha-install/templates/timing"
 )
@@ -49,7 +50,7 @@ func (d *drillRun) runScenario(ctx context.Context, sc Scenario) error {
 	}
 	if victim, _ := d.Cluster.HostByName(target.Host); target.Votes {
 		op := gate.MemberRestart(victim)
-		if _, err := gate.Allow(ctx, d.Session, op, etcd.PreGateBudget); err != nil {
+		if _, err := gate.Allow(ctx, d.Session, op, quorum.Want{}, etcd.PreGateBudget); err != nil {
 			return err
 		}
 	}

@@ -29,12 +29,11 @@ import (
 // It needs only a quorum, because every way to bring a member back needs an etcd that takes writes.
 func DisarmAlarms() session.Workflow {
 	return withoutAbsent(func(absent absences) session.Workflow {
+		// A restored cluster may fill up before its restore finishes. The gates require that
+		// all members vote in one cluster.
 		w := onMembers("etcd alarms disarm", func(ctx context.Context, k *node.Kit) ([]phase.Stage, error) {
 			return disarming{Kit: k, absent: absent}.stages(ctx)
 		})
-		// A restored cluster may fill up before its restore finishes. The gates require that
-		// all members vote in one cluster.
-		w.DuringRestore = true
 		return inTurns(w)
 	})
 }

@@ -42,7 +42,7 @@ func (r *removal) ready() phase.Phase {
 	}
 	p.Gate = append(p.Gate, phase.Check{Name: "the other masters to hold quorum without " + r.Host, Run: func(ctx context.Context) error {
 		op := r.operation()
-		v, err := gate.Allow(ctx, r.current.Session, op, etcd.PreGateBudget)
+		v, err := gate.Allow(ctx, r.current.Session, op, quorum.Want{}, etcd.PreGateBudget)
 		if err != nil {
 			return phase.Final(err)
 		}
@@ -148,7 +148,7 @@ func (r *removal) removeMember() phase.Phase {
 			if err := controlplane.ShutDownAPIServer(ctx, r.current.On(r.Host), r.leaving); err != nil {
 				return err
 			}
-			if _, err := gate.Allow(ctx, r.current.Session, r.operation(), etcd.PreGateBudget); err != nil {
+			if _, err := gate.Allow(ctx, r.current.Session, r.operation(), quorum.Want{}, etcd.PreGateBudget); err != nil {
 				return err
 			}
 			_, err := r.current.Etcd.Do(ctx, r.operation(), quorum.Want{Watch: gate.ReportWaiting(ctx)}, etcd.PreGateBudget)

@@ -213,7 +213,7 @@ func (r *replacement) removalStages() []phase.Stage {
 			sick = append(sick, l)
 		}
 	}
-	ready := node.PreflightWith(r.target, preflight.Options{Balancers: true, Replaced: inventory.HostNames(r.Lost)})
+	ready := node.Preflight(r.target, preflight.Options{Balancers: true, Replaced: inventory.HostNames(r.Lost)})
 	if len(r.With) == 0 {
 		ready = r.ready()
 	}

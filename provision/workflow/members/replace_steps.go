@@ -169,7 +169,7 @@ func (r *replacement) removalAllowed(l *lostHost) phase.Check {
 		if l.member.ID == 0 {
 			return nil
 		}
-		_, err := gate.Allow(ctx, r.remaining.Session, l.operation(), etcd.PreGateBudget)
+		_, err := gate.Allow(ctx, r.remaining.Session, l.operation(), quorum.Want{}, etcd.PreGateBudget)
 		return phase.Final(err)
 	}}
 }

@@ -38,7 +38,7 @@ func Workflow(o Options) session.Workflow {
 			Inputs: rc.PlanInputs, Summary: rc.summary,
 		}, nil
 	}
-	return session.Workflow{Verb: "recover", Includes: notWorker, DuringRestore: true, CanSpare: spare.NotMaster, Open: open}
+	return session.Workflow{Verb: "recover", Includes: notWorker, CanSpare: spare.NotMaster, Open: open}
 }
 
 // Plan returns what the workflow would do, and by which way. tell receives the

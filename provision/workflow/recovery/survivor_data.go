@@ -231,11 +231,6 @@ func (rc *recovery) offlineSource() *snapshot.Offline {
 	}
 }
 
-// FetchScript sends a file.
-//
-// Deprecated: snapshots travel by snapshot.FileScript.
-const FetchScript = `exec cat -- "$1"`
-
 // removeOfflineSnapshots deletes the offline snapshots once one is a backup: the restore
 // needs the space.
 func (rc *recovery) removeOfflineSnapshots() []phase.Stage {

@@ -18,7 +18,7 @@ import (
 // interrupted restore it only renews files if some have expired, and its error says how to
 // resume the restore.
 func Workflow(o Options) session.Workflow {
-	return session.Workflow{Verb: renewVerb, DuringRestore: true, Open: func(_ context.Context, s *session.Session) (session.Job, error) {
+	return session.Workflow{Verb: renewVerb, Open: func(_ context.Context, s *session.Session) (session.Job, error) {
 		if err := o.requireHosts(s); err != nil {
 			return session.Job{}, err
 		}

@@ -15,7 +15,7 @@ import (
 // that order. It moves keys, manifests and etcd data aside on each host, so a mistaken
 // reset can be undone. It skips hosts without this cluster's ownership marker.
 func Workflow(o Options) session.Workflow {
-	return session.Workflow{Verb: "reset", Includes: func(inventory.Host) bool { return true }, DuringRestore: true, Open: func(_ context.Context, s *session.Session) (session.Job, error) {
+	return session.Workflow{Verb: "reset", Includes: func(inventory.Host) bool { return true }, Open: func(_ context.Context, s *session.Session) (session.Job, error) {
 		r := &clusterReset{Kit: &node.Kit{Session: s}, Options: o}
 		return session.Job{Begin: r.begin, Stages: r.stages}, s.RequireAll()
 	}}

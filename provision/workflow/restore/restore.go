@@ -22,7 +22,7 @@ import (
 // already restored is skipped unless o.Again is set. It finishes without the hosts that fail, and
 // names them in its error; of the masters, only a minority that already has the new data may fail.
 func Workflow(o Options) session.Workflow {
-	return session.Workflow{Verb: "restore", DuringRestore: true, CanSpare: spare.NotMaster, Open: func(ctx context.Context, s *session.Session) (session.Job, error) {
+	return session.Workflow{Verb: "restore", CanSpare: spare.NotMaster, Open: func(ctx context.Context, s *session.Session) (session.Job, error) {
 		bare, err := probeNewHosts(ctx, s)
 		if err != nil {
 			return session.Job{}, err

@@ -35,7 +35,7 @@ func (u *clusterUpgrade) emulatingStages() []phase.Stage {
 	backup := u.backup()
 	backup.Done = func(context.Context) (bool, error) { return len(u.emulating()) > 0, nil }
 	return slices.Concat([]phase.Stage{
-		phase.One(node.PreflightWith(u.Kit, preflight.Options{})),
+		phase.One(node.Preflight(u.Kit, preflight.Options{})),
 		phase.One(u.rehearse()),
 		phase.One(phase.Phase{Name: "ready", Gate: []phase.Check{u.noRemovedAPIsInUse()}, GateTimeout: timing.RestartTimeout}),
 		phase.InSequence(masters, u.importImages),

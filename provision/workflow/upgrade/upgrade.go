@@ -72,7 +72,7 @@ func (u *clusterUpgrade) checkAndPrepare() []phase.Stage {
 	c := u.Cluster
 	return slices.Concat([]phase.Stage{
 		// Any balancer configuration is acceptable, because an upgrade writes none.
-		phase.One(node.PreflightWith(u.Kit, preflight.Options{})),
+		phase.One(node.Preflight(u.Kit, preflight.Options{})),
 		phase.One(u.ready()), // first: a master's broken etcd is the cause, its unready Node only a symptom
 		phase.One(u.rehearse()),
 	}, u.downloadOwnPackages(), []phase.Stage{

@@ -27,7 +27,7 @@ func TestAnApprovedPlanIsCheckedAndRunFromOneReading(t *testing.T) {
 		step := phase.Phase{Name: "step", Do: func(context.Context) error { return nil }, Done: func(ctx context.Context) (bool, error) {
 			return phase.AskOnce(ctx, "question", func() (bool, error) { asked.Add(1); return true, nil })
 		}}
-		verb := session.Workflow{Verb: "verb", Open: func(_ context.Context, s *session.Session) (session.Job, error) {
+		verb := session.Workflow{Verb: "etcd alarms disarm", Open: func(_ context.Context, s *session.Session) (session.Job, error) {
 			stages, end := phase.LookAhead([]phase.Stage{phase.One(phase.Announce("first", "first", nil)), phase.One(step)}, s, time.Minute)
 			s.Defer(end)
 			return session.Job{Stages: func() []phase.Stage { return stages }}, nil

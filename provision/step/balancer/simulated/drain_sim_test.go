@@ -89,8 +89,7 @@ func TestNoDrainWhileAnotherMasterIsDown(t *testing.T) {
 		s := session.Connect(w.Begin(t.Context(), nil), c, "", w.Dial)
 		defer s.Close()
 		cp1, _ := c.HostByName("cp-1")
-		//nolint:staticcheck // it is released, so it must go on working
-		err := controlplane.TakeOut(t.Context(), s, cp1)
+		err := balancer.DrainToStop(t.Context(), s, cp1)
 		if err == nil || !strings.Contains(err.Error(), "on lb-1, cp-2 is DOWN") || !strings.Contains(err.Error(), "run: ha-install status") {
 			t.Errorf("error %v", err)
 		}
@@ -100,7 +99,7 @@ func TestNoDrainWhileAnotherMasterIsDown(t *testing.T) {
 	})
 }
 
-func TestTakeOutMovesLeadershipAndDrains(t *testing.T) {
+func TestLeadershipMovesAndTheMasterDrains(t *testing.T) {
 	t.Parallel()
 	c := clusters.Prod()
 	start := scenario.InstalledState(t, c, c)
@@ -111,8 +110,10 @@ func TestTakeOutMovesLeadershipAndDrains(t *testing.T) {
 		defer s.Close()
 		leader := leaderOf(t, s)
 		ih, _ := c.HostByName(leader)
-		//nolint:staticcheck // it is released, so it must go on working
-		if err := controlplane.TakeOut(t.Context(), s, ih); err != nil {
+		if err := controlplane.MoveLeadershipFrom(t.Context(), s, ih); err != nil {
+			t.Fatal(err)
+		}
+		if err := balancer.DrainToStop(t.Context(), s, ih); err != nil {
 			t.Fatal(err)
 		}
 		if now := leaderOf(t, s); now == leader || now == "" {
