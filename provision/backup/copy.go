@@ -13,6 +13,7 @@ import (
 	"path/filepath"
 	"time"
 
+	"github.com/ha-install/ha-install/provision/base/atomicfile"
 	"github.com/ha-install/ha-install/provision/etcd"
 )
 
@@ -162,9 +163,9 @@ func (d *Draft) Accept(ctx context.Context, want Expected) (Report, error) {
 	if err != nil || !r.Whole {
 		return r, err
 	}
-	if err := errors.Join(syncDir(d.dir), os.Rename(d.dir, d.final())); err != nil {
+	if err := errors.Join(atomicfile.SyncDir(d.dir), os.Rename(d.dir, d.final())); err != nil {
 		return r, localError(d.store.dir, err)
 	}
 	r.Path = d.final()
-	return r, syncDir(d.store.dir)
+	return r, atomicfile.SyncDir(d.store.dir)
 }

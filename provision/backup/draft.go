@@ -10,6 +10,7 @@ import (
 	"path/filepath"
 	"time"
 
+	"github.com/ha-install/ha-install/provision/base/atomicfile"
 	"github.com/ha-install/ha-install/provision/etcd"
 	"github.com/ha-install/ha-install/provision/etcd/quorum"
 )
@@ -139,27 +140,19 @@ func (d *Draft) Commit(m Manifest) (string, error) {
 	if err := f.Keep(); err != nil {
 		return "", err
 	}
-	if err := syncDir(d.dir); err != nil {
+	if err := atomicfile.SyncDir(d.dir); err != nil {
 		return "", err
 	}
 	if err := os.Rename(d.dir, d.final()); err != nil {
 		return "", localError(d.store.dir, err)
 	}
-	return d.final(), syncDir(d.store.dir)
+	return d.final(), atomicfile.SyncDir(d.store.dir)
 }
 
 // Close removes the draft; after Commit it only releases the lock.
 func (d *Draft) Close() error {
 	defer d.lock.Close()
 	return removeBackupDir(d.dir)
-}
-
-func syncDir(dir string) error {
-	d, err := os.Open(dir)
-	if err != nil {
-		return err
-	}
-	return errors.Join(d.Sync(), d.Close())
 }
 
 // WriteSnapshot streams a snapshot into the draft. Before the final rename it

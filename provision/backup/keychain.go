@@ -14,6 +14,7 @@ import (
 
 	"github.com/ha-install/ha-install/inventory/redact"
 	"github.com/ha-install/ha-install/inventory/usertext"
+	"github.com/ha-install/ha-install/provision/base/atomicfile"
 )
 
 // Keychain is the directory in which this machine keeps the identities of clusters, one in each file.
@@ -120,22 +121,7 @@ func (k *Keychain) write(file string, content []byte) error {
 	if k.err != nil {
 		return k.err
 	}
-	if err := os.MkdirAll(k.dir, 0o700); err != nil {
-		return err
-	}
-	f, err := os.CreateTemp(k.dir, ".draft-*") // with mode 0600
-	if err != nil {
-		return err
-	}
-	defer os.Remove(f.Name())
-	_, err = f.Write(content)
-	if err := errors.Join(err, f.Sync(), f.Close()); err != nil {
-		return err
-	}
-	if err := os.Rename(f.Name(), file); err != nil {
-		return err
-	}
-	return syncDir(k.dir)
+	return atomicfile.Write(file, content)
 }
 
 // Opener returns an age identity that tries every file of the keychain. If none fits, it tries what onMasters returns,

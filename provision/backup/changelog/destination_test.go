@@ -189,7 +189,7 @@ func (m *masters) save(size int) {
 	m.last++
 	f, data := fileOf(m.t, m.last, m.last, value, func(int64) time.Time { return time.Now() })
 	for _, r := range m.all {
-		must(m.t, writeFile(r.Directory.path(f.Path), data, false))
+		must(m.t, writeUnsynced(r.Directory.path(f.Path), data))
 	}
 }
 

@@ -8,6 +8,7 @@ import (
 	"path/filepath"
 
 	"github.com/ha-install/ha-install/provision/backup"
+	"github.com/ha-install/ha-install/provision/base/atomicfile"
 )
 
 // Directory is a Location on this machine.
@@ -34,7 +35,7 @@ func (d Directory) ReadFile(_ context.Context, name string) ([]byte, error) {
 
 // WriteFile implements Location. The file survives a loss of power.
 func (d Directory) WriteFile(_ context.Context, name string, data []byte) error {
-	return writeFile(d.path(name), data, true)
+	return atomicfile.Write(d.path(name), data)
 }
 
 // RemoveFile implements Location. It also removes the directories of the group and the history, once they are empty.
@@ -51,27 +52,13 @@ func (d Directory) RemoveFile(_ context.Context, name string) error {
 
 const partSuffix = ".part"
 
-// writeFile replaces a file atomically.
-func writeFile(file string, data []byte, durable bool) error {
+// writeUnsynced replaces a file that changes often, and need not survive a loss of power.
+func writeUnsynced(file string, data []byte) error {
 	if err := os.MkdirAll(filepath.Dir(file), 0o700); err != nil {
 		return err
 	}
-	f, err := os.OpenFile(file+partSuffix, os.O_CREATE|os.O_TRUNC|os.O_WRONLY, 0o600)
-	if err != nil {
-		return err
+	if err := os.WriteFile(file+partSuffix, data, 0o600); err != nil {
+		return errors.Join(err, os.Remove(file+partSuffix))
 	}
-	if _, err = f.Write(data); err == nil && durable {
-		err = f.Sync()
-	}
-	if err = errors.Join(err, f.Close()); err != nil {
-		return errors.Join(err, os.Remove(f.Name()))
-	}
-	if err := os.Rename(f.Name(), file); err != nil || !durable {
-		return err
-	}
-	dir, err := os.Open(filepath.Dir(file))
-	if err != nil {
-		return err
-	}
-	return errors.Join(dir.Sync(), dir.Close())
+	return os.Rename(file+partSuffix, file)
 }

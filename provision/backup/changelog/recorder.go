@@ -102,7 +102,7 @@ func (r *Recorder) update(change func(*State)) {
 	change(&r.state)
 	data, err := json.Marshal(r.state)
 	if err == nil {
-		err = writeFile(r.StateFile, append(redact.Bytes(data), '\n'), false)
+		err = writeUnsynced(r.StateFile, append(redact.Bytes(data), '\n'))
 	}
 	if err != nil {
 		r.Tell(err.Error())

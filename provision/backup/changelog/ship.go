@@ -3,10 +3,13 @@ package changelog
 import (
 	"cmp"
 	"context"
+	"math"
 	"path"
 	"slices"
 	"sync"
 	"time"
+
+	"k8s.io/apimachinery/pkg/util/wait"
 
 	"github.com/ha-install/ha-install/provision/backup"
 	"github.com/ha-install/ha-install/templates/timing"
@@ -72,24 +75,25 @@ func (s *shipper) run(ctx context.Context) {
 // repeat runs passes, each of which returns the time until the next. After a failure that names no time, it waits
 // longer each time.
 func (s *shipper) repeat(ctx context.Context, pass func(context.Context, recording) (time.Duration, error), report func(error)) {
-	retry := s.Interval / 5
+	first := wait.Backoff{Duration: s.Interval / 5, Factor: 2, Steps: math.MaxInt, Cap: shipIntervals * s.Interval}
+	retry := first
 	for ctx.Err() == nil {
 		now, _ := s.current()
 		if now.trial || now.history == "" {
 			_ = timing.Sleep(ctx, s.Interval)
 			continue
 		}
-		wait, err := pass(ctx, now)
+		pause, err := pass(ctx, now)
 		if ctx.Err() != nil {
 			return
 		}
 		report(err)
 		if err == nil {
-			retry = s.Interval / 5
-		} else if wait == 0 {
-			wait, retry = retry, min(2*retry, shipIntervals*s.Interval)
+			retry = first
+		} else if pause == 0 {
+			pause = retry.Step()
 		}
-		_ = timing.Sleep(ctx, wait)
+		_ = timing.Sleep(ctx, pause)
 	}
 }
 

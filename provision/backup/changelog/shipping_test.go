@@ -89,7 +89,7 @@ func TestACutFileStaysUntilItIsReplaced(t *testing.T) {
 		m.record(2 * time.Minute)
 		own, err := List(t.Context(), m.all[0].Directory, "prod")
 		must(t, err)
-		must(t, writeFile(m.all[0].Directory.path(own[3].Path), []byte("cut"), false))
+		must(t, writeUnsynced(m.all[0].Directory.path(own[3].Path), []byte("cut")))
 		m.there.files[own[3].Path] = []byte("cut")
 		m.start(0)
 		m.record(4 * time.Minute)

@@ -13,7 +13,7 @@ func TestAShortDiskCostsTheOldestFiles(t *testing.T) {
 		r.Shortage = func() (int64, error) { return short, nil }
 		for i := range int64(10) {
 			f := newFile("prod", ours, i+1, i+1, t0.Add(time.Duration(i)*time.Minute), size)
-			if err := writeFile(r.Directory.path(f.Path), nil, false); err != nil {
+			if err := writeUnsynced(r.Directory.path(f.Path), nil); err != nil {
 				t.Fatal(err)
 			}
 			if err := os.Truncate(r.Directory.path(f.Path), size); err != nil {

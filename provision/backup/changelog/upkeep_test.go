@@ -38,7 +38,7 @@ func TestAShortDiskCostsWhatContinuesTheNewestBackupLast(t *testing.T) {
 		r.Shortage = func() (int64, error) { return int64(gone) * size, nil }
 		putBackup(t, r, base)
 		for _, f := range inOrder {
-			must(t, writeFile(r.Directory.path(f.Path), nil, false))
+			must(t, writeUnsynced(r.Directory.path(f.Path), nil))
 			must(t, os.Truncate(r.Directory.path(f.Path), size))
 		}
 		must(t, r.makeSpace(t.Context(), 0))

@@ -10,6 +10,8 @@ import (
 	"os"
 	"path/filepath"
 	"reflect"
+
+	"github.com/ha-install/ha-install/provision/base/atomicfile"
 )
 
 // Source is an item with the bytes to write; Create fills SHA256 and Size unless they are set.
@@ -68,17 +70,12 @@ func (s Source) measure(ctx context.Context) (Item, error) {
 	return item, err
 }
 
-func write(ctx context.Context, path string, m Manifest, sources []Source) (err error) {
-	f, err := os.CreateTemp(filepath.Dir(path), filepath.Base(path)+".*.part")
+func write(ctx context.Context, path string, m Manifest, sources []Source) error {
+	f, err := os.CreateTemp(filepath.Dir(path), filepath.Base(path)+".*.part") // not hidden, because a killed run leaves gigabytes
 	if err != nil {
 		return err
 	}
-	defer func() {
-		if err != nil {
-			f.Close()
-			os.Remove(f.Name())
-		}
-	}()
+	defer atomicfile.Discard(f)
 	archive := tar.NewWriter(f)
 	data, err := json.MarshalIndent(m, "", "  ")
 	if err != nil {
@@ -98,29 +95,10 @@ func write(ctx context.Context, path string, m Manifest, sources []Source) (err 
 	if err := archive.Close(); err != nil {
 		return err
 	}
-	return install(f, path)
-}
-
-// install makes the temporary file the one at path, durably.
-func install(f *os.File, path string) error {
 	if err := f.Chmod(0o644); err != nil {
 		return err
 	}
-	if err := f.Sync(); err != nil {
-		return err
-	}
-	if err := f.Close(); err != nil {
-		return err
-	}
-	if err := os.Rename(f.Name(), path); err != nil {
-		return err
-	}
-	dir, err := os.Open(filepath.Dir(path))
-	if err != nil {
-		return err
-	}
-	defer dir.Close()
-	return dir.Sync()
+	return atomicfile.Commit(f, path)
 }
 
 // copy writes the item's header and bytes; a source that changed since it was

@@ -14,6 +14,7 @@ import (
 	"syscall"
 	"time"
 
+	"github.com/ha-install/ha-install/provision/base/atomicfile"
 	"github.com/ha-install/ha-install/templates/timing"
 )
 
@@ -89,10 +90,7 @@ func (c *Client) store(ctx context.Context, f File, path string) (err error) {
 		}
 		return err
 	}
-	if err := errors.Join(out.Sync(), out.Close()); err != nil {
-		return err
-	}
-	return os.Rename(partial, path)
+	return atomicfile.Commit(out, path)
 }
 
 // lock waits for an exclusive lock, which ends when the file is closed or the process dies.

@@ -15,6 +15,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/ha-install/ha-install/provision/base/atomicfile"
 	"github.com/ha-install/ha-install/provision/software/bundle"
 )
 
@@ -97,19 +98,19 @@ func (c cache) create(mode fs.FileMode, write func(*os.File) (string, error)) er
 	if err := os.MkdirAll(c.dir, 0o700); err != nil {
 		return fmt.Errorf("%w; %s moves the cache", err, EnvCache)
 	}
-	f, err := os.CreateTemp(c.dir, "*.part")
+	f, err := atomicfile.Draft(c.dir)
 	if err != nil {
 		return fmt.Errorf("%w; %s moves the cache", err, EnvCache)
 	}
-	defer os.Remove(f.Name())
+	defer atomicfile.Discard(f)
 	name, err := write(f)
-	if err := errors.Join(err, f.Chmod(mode), f.Sync(), f.Close()); err != nil {
+	if err := errors.Join(err, f.Chmod(mode)); err != nil {
 		return err
 	}
 	if err := os.MkdirAll(filepath.Dir(name), 0o700); err != nil {
 		return err
 	}
-	return os.Rename(f.Name(), name)
+	return atomicfile.Commit(f, name)
 }
 
 func remember[T any](c cache, key string, list []T) error {
