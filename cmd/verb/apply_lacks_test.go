@@ -11,6 +11,7 @@ import (
 	"github.com/ha-install/ha-install/inventory"
 	"github.com/ha-install/ha-install/provision/etcd/quorum"
 	"github.com/ha-install/ha-install/provision/report/status"
+	"github.com/ha-install/ha-install/provision/report/status/judge"
 )
 
 const someRecipient = "age1ql3z7hjy54pw3hyww5ayyfg7zqgvc7w3j2elw8zmrj2kg5sfn9aqmcac8p"
@@ -61,7 +62,7 @@ func TestStatusWarnsWithoutAnyBackup(t *testing.T) {
 	running := status.Status{Quorum: quorum.Verdict{State: quorum.Pass}}
 	const off = "    schedule: off\n"
 	timers := running
-	timers.Backups = &status.ScheduledBackups{}
+	timers.Backups = &judge.Backups{}
 	for _, row := range []struct {
 		name, fields, base string
 		st                 status.Status

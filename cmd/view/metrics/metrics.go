@@ -13,6 +13,7 @@ import (
 
 	"github.com/ha-install/ha-install/provision/etcd/quorum"
 	"github.com/ha-install/ha-install/provision/report/status"
+	"github.com/ha-install/ha-install/provision/report/status/facts"
 )
 
 const prefix = "ha_install_"
@@ -116,10 +117,10 @@ func (g gauges) etcd(v quorum.Verdict) {
 	}
 }
 
-func (g gauges) hosts(hosts []status.HostStatus) {
+func (g gauges) hosts(hosts []facts.Host) {
 	holders := 0.0
 	for _, h := range hosts {
-		g.set("host_up", truth(h.SSH == status.OK), "host", h.Name, "role", string(h.Role))
+		g.set("host_up", truth(h.SSH == facts.OK), "host", h.Name, "role", string(h.Role))
 		holders += truth(h.HoldsVIP)
 		for _, c := range h.Certificates {
 			g.set("certificate_expiry_timestamp_seconds", float64(c.NotAfter.Unix()), "host", h.Name, "file", c.File)
@@ -134,7 +135,7 @@ func (g gauges) hosts(hosts []status.HostStatus) {
 			g.set("certificate_renewal_ok", truth(r.Trouble == ""), "host", h.Name)
 		}
 	}
-	if slices.ContainsFunc(hosts, func(h status.HostStatus) bool { return h.Balances }) {
+	if slices.ContainsFunc(hosts, func(h facts.Host) bool { return h.Balances }) {
 		g.set("vip_holders", holders)
 	}
 }

@@ -18,6 +18,8 @@ import (
 	"github.com/ha-install/ha-install/provision/etcd/quorum"
 	"github.com/ha-install/ha-install/provision/kube/clusterdns"
 	"github.com/ha-install/ha-install/provision/report/status"
+	"github.com/ha-install/ha-install/provision/report/status/facts"
+	"github.com/ha-install/ha-install/provision/report/status/judge"
 	"github.com/ha-install/ha-install/test/helper/golden"
 )
 
@@ -28,19 +30,19 @@ func healthy() status.Status {
 	return status.Status{
 		Cluster: "prod", At: now, State: quorum.Pass,
 		Quorum: quorum.Verdict{Numbers: quorum.Numbers{Voters: 3, CanLose: 1}, Members: []quorum.Member{{ID: 1, Name: "cp-1", Healthy: true, DBSize: 10, DBQuota: 100}}},
-		Hosts: []status.HostStatus{{
-			Name: "cp-1", Role: "control-plane", SSH: status.OK, Balances: true, HoldsVIP: true,
-			Schedule:     &status.ScheduleStatus{Timer: "active", Result: "success"},
-			Certificates: []status.Expiry{{File: "/etc/kubernetes/pki/apiserver.crt", NotAfter: now.AddDate(0, 0, 31)}},
-			Renewal:      &status.Renewal{}, KubeletServing: &status.Expiry{File: "/var/lib/kubelet/pki/kubelet.crt", NotAfter: now.AddDate(0, 0, 31)},
+		Hosts: []facts.Host{{
+			Name: "cp-1", Role: "control-plane", SSH: facts.OK, Balances: true, HoldsVIP: true,
+			Schedule:     &facts.Schedule{Timer: "active", Result: "success"},
+			Certificates: []facts.Expiry{{File: "/etc/kubernetes/pki/apiserver.crt", NotAfter: now.AddDate(0, 0, 31)}},
+			Renewal:      &facts.Renewal{}, KubeletServing: &facts.Expiry{File: "/var/lib/kubelet/pki/kubelet.crt", NotAfter: now.AddDate(0, 0, 31)},
 		}},
 		DNS: &clusterdns.Report{Nodes: []clusterdns.Node{{Name: "cp-1"}}},
-		Backups: &status.ScheduledBackups{
+		Backups: &judge.Backups{
 			Every: units.Seconds(time.Hour), Newest: &schedule.BackupRecord{Time: now.Add(-time.Hour)},
-			Places: []status.Place{{Place: "masters", Time: now.Add(-3 * time.Second)}, {Place: "s3://bucket"}},
+			Places: []judge.Place{{Place: "masters", Time: now.Add(-3 * time.Second)}, {Place: "s3://bucket"}},
 		},
 
-		ChangeLog: []status.SafeChange{{Place: "masters", Time: now.Add(-3 * time.Second)}, {Place: "s3://bucket", Time: now.Add(-time.Minute)}},
+		ChangeLog: []judge.SafeChange{{Place: "masters", Time: now.Add(-3 * time.Second)}, {Place: "s3://bucket", Time: now.Add(-time.Minute)}},
 	}
 }
 

@@ -10,17 +10,18 @@ import (
 	"github.com/ha-install/ha-install/inventory"
 	"github.com/ha-install/ha-install/provision/machine/haproxy"
 	"github.com/ha-install/ha-install/provision/report/status"
+	"github.com/ha-install/ha-install/provision/report/status/facts"
 )
 
 func balancesLocally(st status.Status) bool {
-	return slices.ContainsFunc(st.Hosts, func(h status.HostStatus) bool { return h.LocalBalancer })
+	return slices.ContainsFunc(st.Hosts, func(h facts.Host) bool { return h.LocalBalancer })
 }
 
 // renderLocalBalancers has a row for each API server. A column for each node would not fit.
 func renderLocalBalancers(out io.Writer, st status.Status) error {
 	w := tabwriter.NewWriter(out, 0, 0, 2, ' ', 0)
 	_, _ = fmt.Fprintln(w, "\nBACKEND\tUP IN LOCAL BALANCERS\tNOT ON") // Flush reports the error
-	nodes := slices.DeleteFunc(slices.Clone(st.Hosts), func(h status.HostStatus) bool { return h.Role == inventory.RoleLoadBalancer })
+	nodes := slices.DeleteFunc(slices.Clone(st.Hosts), func(h facts.Host) bool { return h.Role == inventory.RoleLoadBalancer })
 	for _, master := range nodes {
 		if master.Role != inventory.RoleControlPlane {
 			continue

@@ -11,6 +11,8 @@ import (
 	"github.com/ha-install/ha-install/inventory"
 	"github.com/ha-install/ha-install/provision/etcd/quorum"
 	"github.com/ha-install/ha-install/provision/report/status"
+	"github.com/ha-install/ha-install/provision/report/status/facts"
+	"github.com/ha-install/ha-install/provision/report/status/judge"
 	"github.com/ha-install/ha-install/templates"
 )
 
@@ -66,7 +68,7 @@ func renderStatus(out io.Writer, st status.Status) error {
 }
 
 // newestBackup describes the last recorded scheduled backup.
-func newestBackup(b *status.ScheduledBackups) string {
+func newestBackup(b *judge.Backups) string {
 	if b.Newest == nil {
 		return noBackup(b)
 	}
@@ -82,7 +84,7 @@ func newestBackup(b *status.ScheduledBackups) string {
 }
 
 // noBackup tells the wait for the first backup from a loss.
-func noBackup(b *status.ScheduledBackups) string {
+func noBackup(b *judge.Backups) string {
 	if len(b.Places) > 0 && b.Places[0].Fault != "" {
 		return "NONE on the masters"
 	}
@@ -90,7 +92,7 @@ func noBackup(b *status.ScheduledBackups) string {
 }
 
 // probeSources names the hosts from which the endpoint was reached.
-func probeSources(e status.Endpoint) string {
+func probeSources(e facts.Endpoint) string {
 	var names []string
 	for _, v := range e.From {
 		if len(v.Backends) > 0 {
@@ -189,7 +191,7 @@ func renderBackends(out io.Writer, st status.Status) error {
 
 // componentCell is a component's table cell: its health, or else its pod's state. A star
 // marks the leader.
-func componentCell(st status.Status, component, health string, h status.HostStatus) string {
+func componentCell(st status.Status, component, health string, h facts.Host) string {
 	cell := healthCell(health)
 	if health == "" {
 		cell = format.OrDash(h.Pods[component])
@@ -208,7 +210,7 @@ func firstWords(s string) string {
 }
 
 // uptime formats the time since a host booted.
-func uptime(h status.HostStatus) string {
+func uptime(h facts.Host) string {
 	if h.Uptime == 0 {
 		return "-"
 	}
@@ -216,7 +218,7 @@ func uptime(h status.HostStatus) string {
 }
 
 // clock is a host's clock offset, or "ok" if that is within the measurement error.
-func clock(h status.HostStatus) string {
+func clock(h facts.Host) string {
 	switch {
 	case h.Clock == nil:
 		return "-"
@@ -228,7 +230,7 @@ func clock(h status.HostStatus) string {
 }
 
 // fullest formats the usage of the fullest file system that was checked.
-func fullest(h status.HostStatus) string {
+func fullest(h facts.Host) string {
 	cell, most := "-", -1.0
 	for _, d := range h.Disks {
 		if d.Used > most {
@@ -238,7 +240,7 @@ func fullest(h status.HostStatus) string {
 	return cell
 }
 
-func expiry(st status.Status, h status.HostStatus) string {
+func expiry(st status.Status, h facts.Host) string {
 	if h.Expires == nil {
 		return "-"
 	}

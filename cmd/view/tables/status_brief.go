@@ -11,6 +11,7 @@ import (
 
 	"github.com/ha-install/ha-install/cmd/cli/format"
 	"github.com/ha-install/ha-install/provision/report/status"
+	"github.com/ha-install/ha-install/provision/report/status/facts"
 	"github.com/ha-install/ha-install/templates"
 )
 
@@ -83,9 +84,9 @@ func briefFacts(st status.Status) [][2]string {
 }
 
 // briefRows gives each host a row, or else each kind of host.
-func briefRows(hosts []status.HostStatus) (rows [][]status.HostStatus) {
+func briefRows(hosts []facts.Host) (rows [][]facts.Host) {
 	for _, h := range hosts {
-		i := slices.IndexFunc(rows, func(row []status.HostStatus) bool { return row[0].Role == h.Role && row[0].Version == h.Version })
+		i := slices.IndexFunc(rows, func(row []facts.Host) bool { return row[0].Role == h.Role && row[0].Version == h.Version })
 		if i < 0 || len(hosts) <= briefHostRows {
 			rows, i = append(rows, nil), len(rows)
 		}
@@ -95,7 +96,7 @@ func briefRows(hosts []status.HostStatus) (rows [][]status.HostStatus) {
 }
 
 // briefRow shows the worst of its hosts: the latest boot, the fullest disk and the first expiry.
-func briefRow(st status.Status, hosts []status.HostStatus) string {
+func briefRow(st status.Status, hosts []facts.Host) string {
 	worst := hosts[0]
 	for _, h := range hosts[1:] {
 		worst.Name = fmt.Sprintf("%d hosts", len(hosts))

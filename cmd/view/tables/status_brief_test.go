@@ -9,6 +9,7 @@ import (
 	"github.com/ha-install/ha-install/inventory"
 	"github.com/ha-install/ha-install/provision/etcd/quorum"
 	"github.com/ha-install/ha-install/provision/report/status"
+	"github.com/ha-install/ha-install/provision/report/status/facts"
 	"github.com/ha-install/ha-install/test/helper/golden"
 )
 
@@ -27,10 +28,10 @@ func TestAHealthyStatusFitsOneScreen(t *testing.T) {
 	large := small
 	large.Hosts = slices.Clone(small.Hosts)
 	for i := range 200 {
-		large.Hosts = append(large.Hosts, status.HostStatus{Name: fmt.Sprint("w-", i+2), Role: inventory.RoleWorker, Version: "v1.36.3"})
+		large.Hosts = append(large.Hosts, facts.Host{Name: fmt.Sprint("w-", i+2), Role: inventory.RoleWorker, Version: "v1.36.3"})
 		large.Warnings = append(large.Warnings, fmt.Sprintf("w-%d: %s", i+2, strings.Repeat("a long warning ", 9)))
 	}
-	large.Hosts[77].Disks = []status.Disk{{Path: "/var/lib/kubelet", Used: 0.83}}
+	large.Hosts[77].Disks = []facts.Disk{{Path: "/var/lib/kubelet", Used: 0.83}}
 	var all string
 	for _, st := range []status.Status{small, large} {
 		text := shownAs(t, st, StatusView{brief: true})

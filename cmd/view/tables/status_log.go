@@ -5,11 +5,11 @@ import (
 	"strings"
 
 	"github.com/ha-install/ha-install/cmd/cli/format"
-	"github.com/ha-install/ha-install/provision/report/status"
+	"github.com/ha-install/ha-install/provision/report/status/judge"
 )
 
 // safeChanges reads "masters: 3s old; s3://bucket: 41s old".
-func safeChanges(all []status.SafeChange) string {
+func safeChanges(all []judge.SafeChange) string {
 	var parts []string
 	for _, c := range all {
 		age := "none yet"

@@ -14,6 +14,8 @@ import (
 	"github.com/ha-install/ha-install/provision/machine/haproxy"
 	"github.com/ha-install/ha-install/provision/remote/host"
 	"github.com/ha-install/ha-install/provision/report/status"
+	"github.com/ha-install/ha-install/provision/report/status/facts"
+	"github.com/ha-install/ha-install/provision/report/status/judge"
 	"github.com/ha-install/ha-install/test/helper/golden"
 )
 
@@ -21,26 +23,26 @@ var statusTime = time.Date(2026, 11, 22, 14, 0, 0, 0, time.Local)
 
 func statusOfThree() status.Status {
 	pods := map[string]string{"etcd": "ready", "kube-apiserver": "ready", "kube-controller-manager": "ready", "kube-scheduler": "ready"}
-	expires := &status.Expiry{File: "/etc/kubernetes/pki/apiserver.crt", NotAfter: statusTime.Add(364*24*time.Hour + time.Hour)}
+	expires := &facts.Expiry{File: "/etc/kubernetes/pki/apiserver.crt", NotAfter: statusTime.Add(364*24*time.Hour + time.Hour)}
 	st := status.Status{
 		Schema: status.Schema, Cluster: "prod", At: statusTime, Took: units.Seconds(412 * time.Millisecond), State: quorum.Pass,
 		Quorum: quorum.Verdict{
 			State: quorum.Pass, ClusterID: 0x14bfbf98aabbccdd, LeaderID: memberID(0), LeaderName: "cp-1", Term: 7, Version: "3.6.8", Proven: true,
 			Numbers: quorum.Numbers{Voters: 3, Quorum: 2, Healthy: 3, CanLose: 1},
 		},
-		Endpoint: status.Endpoint{Address: "198.51.100.100:6443", Backends: []string{"cp-1", "cp-2", "cp-3"}, Via: "cp-1"},
-		Leaders:  []status.LeaderName{{Component: "kube-controller-manager", Node: "cp-2"}, {Component: "kube-scheduler", Node: "cp-1"}},
+		Endpoint: facts.Endpoint{Address: "198.51.100.100:6443", Backends: []string{"cp-1", "cp-2", "cp-3"}, Via: "cp-1"},
+		Leaders:  []facts.Leader{{Component: "kube-controller-manager", Node: "cp-2"}, {Component: "kube-scheduler", Node: "cp-1"}},
 	}
 	for i, name := range []string{"lb-1", "lb-2"} {
-		st.Hosts = append(st.Hosts, status.HostStatus{Name: name, Role: inventory.RoleLoadBalancer, Balances: true, SSH: "ok", HoldsVIP: i == 0, Units: map[string]string{"haproxy": "ok", "keepalived": "ok"}, Backend: &haproxy.View{Version: "2.6.12", Servers: []haproxy.Server{
+		st.Hosts = append(st.Hosts, facts.Host{Name: name, Role: inventory.RoleLoadBalancer, Balances: true, SSH: "ok", HoldsVIP: i == 0, Units: map[string]string{"haproxy": "ok", "keepalived": "ok"}, Backend: &haproxy.View{Version: "2.6.12", Servers: []haproxy.Server{
 			{Name: "cp-1", State: haproxy.Up, Well: true, For: units.Seconds(76 * time.Hour)}, {Name: "cp-2", State: haproxy.Up, Well: true, For: units.Seconds(75 * time.Hour)}, {Name: "cp-3", State: haproxy.Up, Well: true, For: units.Seconds(90 * time.Second)}}}})
 	}
 	for i, name := range []string{"cp-1", "cp-2", "cp-3"} {
 		st.Quorum.Members = append(st.Quorum.Members, quorum.Member{ID: memberID(i), Name: name, Role: quorum.Voter, State: quorum.MemberHealthy, Healthy: true, Leader: i == 0})
-		st.Hosts = append(st.Hosts, status.HostStatus{Name: name, Role: inventory.RoleControlPlane, SSH: "ok", APIServer: "ok", ControllerManager: "ok", Scheduler: "ok", Kubelet: "ok", Node: "Ready", Version: "v1.36.3", Pods: pods, Expires: expires,
-			Uptime: units.Seconds(76 * time.Hour), Clock: &status.Clock{Within: units.Seconds(20 * time.Millisecond)}, Disks: []status.Disk{{Path: "/", Used: 0.41}, {Path: "/var/lib/etcd", Used: 0.07}}})
+		st.Hosts = append(st.Hosts, facts.Host{Name: name, Role: inventory.RoleControlPlane, SSH: "ok", APIServer: "ok", ControllerManager: "ok", Scheduler: "ok", Kubelet: "ok", Node: "Ready", Version: "v1.36.3", Pods: pods, Expires: expires,
+			Uptime: units.Seconds(76 * time.Hour), Clock: &facts.Clock{Within: units.Seconds(20 * time.Millisecond)}, Disks: []facts.Disk{{Path: "/", Used: 0.41}, {Path: "/var/lib/etcd", Used: 0.07}}})
 	}
-	st.Hosts = append(st.Hosts, status.HostStatus{Name: "w-1", Role: inventory.RoleWorker, SSH: "ok", Kubelet: "ok", Node: "Ready", Version: "v1.36.3"})
+	st.Hosts = append(st.Hosts, facts.Host{Name: "w-1", Role: inventory.RoleWorker, SSH: "ok", Kubelet: "ok", Node: "Ready", Version: "v1.36.3"})
 	st.Evaluate()
 	return st
 }
@@ -69,12 +71,12 @@ func TestRenderStatus(t *testing.T) {
 	sick.Hosts[0].Backend.Servers[2] = haproxy.Server{Name: "cp-3", State: haproxy.Down, For: units.Seconds(3 * time.Second), Check: "L4TOUT"}
 	sick.Hosts[1].Backend, sick.Hosts[1].BackendErr = nil, "no such file"
 	sick.Hosts[1].Units = map[string]string{"haproxy": "not active", "keepalived": "ok"}
-	sick.Hosts[4] = status.HostStatus{Name: "cp-3", Role: inventory.RoleControlPlane, SSH: "cp-3: dial 198.51.100.23:22: connection timed out", Node: "not ready: Kubelet stopped posting node status", Version: "v1.36.3",
+	sick.Hosts[4] = facts.Host{Name: "cp-3", Role: inventory.RoleControlPlane, SSH: "cp-3: dial 198.51.100.23:22: connection timed out", Node: "not ready: Kubelet stopped posting node status", Version: "v1.36.3",
 		Pods: map[string]string{"kube-controller-manager": "not ready", "kube-scheduler": "not ready"}}
 	sick.Hosts[5].Kubelet = "kubelet: 500 Internal Server Error: PLEG is not healthy"
-	sick.Endpoint = status.Endpoint{Address: "198.51.100.100:6443", Via: "cp-1", Err: "connection refused"}
+	sick.Endpoint = facts.Endpoint{Address: "198.51.100.100:6443", Via: "cp-1", Err: "connection refused"}
 	sick.Leaders, sick.LeaderErr = nil, "no API server is ready: 2 errors occurred:\n\t* x\n\t* y"
-	sick.Running = []status.Running{{Holder: host.Holder{Operation: "20261122-135837-1a2b", Command: "ha-install apply prod.yaml", Operator: "ops@laptop", PID: 4711}, Hosts: []string{"cp-1", "cp-2"}, Age: units.Seconds(83 * time.Second)}}
+	sick.Running = []facts.Running{{Holder: host.Holder{Operation: "20261122-135837-1a2b", Command: "ha-install apply prod.yaml", Operator: "ops@laptop", PID: 4711}, Hosts: []string{"cp-1", "cp-2"}, Age: units.Seconds(83 * time.Second)}}
 	sick.Evaluate()
 	for file, st := range map[string]status.Status{"status.txt": statusOfThree(), "status-sick.txt": sick} {
 		var out bytes.Buffer
@@ -179,13 +181,13 @@ func TestWatchOnATerminalStaysInPlace(t *testing.T) {
 }
 
 func TestStatusShowsTheNewestScheduledBackup(t *testing.T) {
-	every := status.ScheduledBackups{Every: units.Seconds(6 * time.Hour), Masters: []string{"cp-1", "cp-2"}}
+	every := judge.Backups{Every: units.Seconds(6 * time.Hour), Masters: []string{"cp-1", "cp-2"}}
 	none, some, copied := every, every, every
 	some.Newest, some.Age = &schedule.BackupRecord{Host: "cp-2", Path: "/b/lab/2026-11-23T06-00-00Z", Revision: 44}, units.Seconds(125*time.Minute)
 	with := *some.Newest
 	with.Copies = []schedule.Copy{{Place: "s3://b/p"}, {Place: "masters:///b/c on cp-3", Err: "no route"}}
 	copied.Newest, copied.Age = &with, some.Age
-	for want, b := range map[string]*status.ScheduledBackups{
+	for want, b := range map[string]*judge.Backups{
 		", revision 44\n  copied to s3://b/p\n  NOT at masters:///b/c on cp-3\n":                                        &copied,
 		"\nbackups every 6h0m0s by cp-1, cp-2: none yet\n":                                                              &none,
 		"\nbackups every 6h0m0s by cp-1, cp-2: the newest is 2h5m old, cp-2:/b/lab/2026-11-23T06-00-00Z, revision 44\n": &some,

@@ -22,7 +22,7 @@ import (
 func down(host int, c diagnose.Component, kind diagnose.Kind) func(*Status) {
 	return func(st *Status) {
 		h := &st.Hosts[host-1]
-		h.details.Logs.Findings = append(h.details.Logs.Findings, diagnose.Finding{Host: h.Name, Component: c, Installed: true, Crashing: kind != "", Kind: kind})
+		h.Logs.Findings = append(h.Logs.Findings, diagnose.Finding{Host: h.Name, Component: c, Installed: true, Crashing: kind != "", Kind: kind})
 		switch c {
 		case diagnose.Etcd:
 			st.Quorum.Members[host-1].Healthy, st.Quorum.Members[host-1].State = false, quorum.MemberDead
@@ -46,12 +46,12 @@ func down(host int, c diagnose.Component, kind diagnose.Kind) func(*Status) {
 func TestTheFirstCause(t *testing.T) {
 	type faults = []func(*Status)
 	const worker = 4
-	full := func(st *Status) { st.Hosts[1].Disks = []Disk{{Path: "/var/lib/etcd", Used: 0.5, InodesUsed: 1}} }
+	full := func(st *Status) { st.Hosts[1].Disks = []facts.Disk{{Path: "/var/lib/etcd", Used: 0.5, InodesUsed: 1}} }
 	editedRuntime := func(kubeletDown bool) func(*Status) {
 		return func(st *Status) {
 			file := declared.Item{Kind: declared.FileKind, Name: templates.ContainerdConfigPath}
-			st.Hosts[worker-1].Containerd = OK
-			st.Hosts[worker-1].details.Gaps = []declared.Gap{{Item: file, Edited: true, Dormant: kubeletDown}}
+			st.Hosts[worker-1].Containerd = facts.OK
+			st.Hosts[worker-1].Gaps = []declared.Gap{{Item: file, Edited: true, Dormant: kubeletDown}}
 		}
 	}
 	for _, row := range []struct {
@@ -64,7 +64,7 @@ func TestTheFirstCause(t *testing.T) {
 			"log-out-of-range cp-3: run ha-install replace 'my prod.yaml' cp-3", 1},
 		{"two damaged members need recover", faults{down(2, diagnose.Etcd, diagnose.DamagedData), down(3, diagnose.Etcd, diagnose.DamagedData), func(st *Status) { st.Hosts[0].APIServer = "not ready" }},
 			"damaged-database cp-2: run ha-install recover 'my prod.yaml'", 2},
-		{"a reinstalled member is replaced, not joined", faults{down(2, diagnose.Etcd, ""), func(st *Status) { st.Hosts[1].details.PEM = map[string][]byte{} }},
+		{"a reinstalled member is replaced, not joined", faults{down(2, diagnose.Etcd, ""), func(st *Status) { st.Hosts[1].PEM = map[string][]byte{} }},
 			"data-missing cp-2: run ha-install replace 'my prod.yaml' cp-2", 1},
 		{"a full disk is never a reason to replace", faults{down(2, diagnose.Etcd, diagnose.DiskFull), full},
 			"disk-full cp-2: see on cp-2 du -x --inodes /var/lib/etcd | sort -n | tail", 1},
@@ -78,10 +78,10 @@ func TestTheFirstCause(t *testing.T) {
 			"bad-configuration cp-2: see on cp-2 ls", 2},
 		{"what is known stands before what is not", faults{down(1, diagnose.Scheduler, diagnose.Unknown), down(worker, diagnose.Kubelet, diagnose.Swap)}, "swap w-1: run on w-1 swapoff -a", 2},
 		{"an expired certificate stands before what it breaks", faults{down(2, diagnose.APIServer, diagnose.CertificateExpired), func(st *Status) {
-			st.Hosts[1].Expires = &Expiry{File: "/pki/apiserver.crt", NotAfter: statusTime.Add(-time.Hour)}
+			st.Hosts[1].Expires = &facts.Expiry{File: "/pki/apiserver.crt", NotAfter: statusTime.Add(-time.Hour)}
 		}}, "certificate-expired cp-2: run ha-install certs renew 'my prod.yaml'", 1},
 		{"a worker that another CA left behind", faults{down(worker, diagnose.Kubelet, diagnose.CertificateForeign)}, "certificate-foreign w-1: run ha-install apply", 1},
-		{"a run may have stopped the kubelet", faults{down(1, diagnose.Kubelet, ""), func(st *Status) { st.Running = []Running{{Holder: host.Holder{Command: "upgrade"}}} }},
+		{"a run may have stopped the kubelet", faults{down(1, diagnose.Kubelet, ""), func(st *Status) { st.Running = []facts.Running{{Holder: host.Holder{Command: "upgrade"}}} }},
 			"operation-running : see ha-install history", 2},
 		{"so may an interrupted restore", faults{down(1, diagnose.Kubelet, ""), func(st *Status) {
 			note := gatekeeper.Host{Note: &state.RestoreNote{Verb: "restore", From: "a, INVENTORY/b"}}
@@ -90,7 +90,7 @@ func TestTheFirstCause(t *testing.T) {
 			"operation-unfinished : run ha-install restore 'my prod.yaml' --from 'a, INVENTORY/b'", 2},
 		{"a host that is off is not replaced on a guess", faults{func(st *Status) { st.Hosts[1].SSH = "timeout" }}, "host-unreachable cp-2: see ha-install preflight", 1},
 		{"Nodes that are not ready do not hide the endpoint", faults{func(st *Status) {
-			st.Endpoint.Err, st.Hosts[worker-1].Kubelet, st.Hosts[worker-1].Node = "refused", OK, "not ready: no status"
+			st.Endpoint.Err, st.Hosts[worker-1].Kubelet, st.Hosts[worker-1].Node = "refused", facts.OK, "not ready: no status"
 		}}, "endpoint : see ha-install preflight", 2},
 		{"members that all run, but have no leader", faults{func(st *Status) {
 			st.Quorum.State = quorum.NoQuorum
@@ -99,33 +99,33 @@ func TestTheFirstCause(t *testing.T) {
 			}
 		}}, "network : see ha-install preflight", 1},
 		{"members that missed a recovery", faults{func(st *Status) {
-			st.Quorum.State, st.Hosts[0].details.Files.Note = quorum.Split, &state.RestoreNote{Verb: "recover", Done: true}
+			st.Quorum.State, st.Hosts[0].Files.Note = quorum.Split, &state.RestoreNote{Verb: "recover", Done: true}
 		}}, "split : run ha-install recover 'my prod.yaml'", 1},
 		{"the VIP without the ipv6VIP", faults{func(st *Status) { st.Hosts[1].HoldsVIP, st.Hosts[1].HoldsIPv6VIP = true, new(false) }}, "ipv6-vip cp-2: run ha-install apply", 1},
 		{"the ipv6VIP without the VIP", faults{func(st *Status) { st.Hosts[1].HoldsIPv6VIP = new(true) }}, "ipv6-vip cp-2: see on cp-2 ip -6 address", 1},
 		{"a limit that is too low is written again", faults{down(2, diagnose.APIServer, diagnose.OutOfMemory), func(st *Status) {
-			st.Hosts[1].details.MemoryLimits = map[string]int64{"kube-apiserver": 80 << 20}
-			st.Hosts[1].details.Memory.Available = 1 << 30
+			st.Hosts[1].MemoryLimits = map[string]int64{"kube-apiserver": 80 << 20}
+			st.Hosts[1].Memory.Available = 1 << 30
 		}}, "out-of-memory cp-2: run ha-install upgrade", 1},
 		{"a host without memory needs more", faults{down(2, diagnose.APIServer, diagnose.OutOfMemory)}, "out-of-memory cp-2: see on cp-2 ps", 1},
 		{"an edited manifest explains unknown words", faults{down(2, diagnose.Scheduler, diagnose.Unknown), func(st *Status) {
-			st.Hosts[1].details.Edits = []drift.Finding{{Where: drift.ManifestOf("kube-scheduler")}}
+			st.Hosts[1].Edits = []drift.Finding{{Where: drift.ManifestOf("kube-scheduler")}}
 		}}, "file-changed cp-2: run ha-install upgrade", 1},
 		{"an edited runtime explains a kubelet that cannot start", faults{down(worker, diagnose.Kubelet, diagnose.Dependency), editedRuntime(true)},
 			"file-changed w-1: run ha-install apply", 1},
 		{"but not a Node that is merely not heard", faults{editedRuntime(false), func(st *Status) {
-			st.Endpoint.Err, st.Hosts[worker-1].Kubelet, st.Hosts[worker-1].Node = "refused", OK, "not ready: no status"
-			st.Hosts[worker-1].details.Logs.Findings = []diagnose.Finding{{Component: diagnose.Kubelet, Installed: true, Running: true}}
+			st.Endpoint.Err, st.Hosts[worker-1].Kubelet, st.Hosts[worker-1].Node = "refused", facts.OK, "not ready: no status"
+			st.Hosts[worker-1].Logs.Findings = []diagnose.Finding{{Component: diagnose.Kubelet, Installed: true, Running: true}}
 		}}, "endpoint : see ha-install preflight", 2},
 		{"a clock", faults{func(st *Status) { st.Hosts[1].Clock.Offset = 2 * 3600e9 }}, "clock cp-2: run on cp-2 timedatectl set-ntp true", 1},
-		{"a read-only disk", faults{func(st *Status) { st.Hosts[1].Disks = []Disk{{Path: "/var/lib/etcd", ReadOnly: true}} }}, "disk-read-only cp-2: see on cp-2 journalctl", 1},
-		{"a check that timed out", faults{func(st *Status) { st.Hosts[1].Unchecked, st.Hosts[1].details.Late = []string{"its static pods"}, true }}, "unchecked : see ha-install status --timeout", 1},
+		{"a read-only disk", faults{func(st *Status) { st.Hosts[1].Disks = []facts.Disk{{Path: "/var/lib/etcd", ReadOnly: true}} }}, "disk-read-only cp-2: see on cp-2 journalctl", 1},
+		{"a check that timed out", faults{func(st *Status) { st.Hosts[1].Unchecked, st.Hosts[1].Late = []string{"its static pods"}, true }}, "unchecked : see ha-install status --timeout", 1},
 	} {
 		st := healthyStatus(func(st *Status) {
 			for _, h := range st.Hosts {
 				st.Quorum.Members = append(st.Quorum.Members, quorum.Member{ID: 7, Name: h.Name, Host: h.Name, Role: quorum.Voter, Healthy: true})
 			}
-			st.Hosts = append(st.Hosts, HostStatus{Name: "w-1", Role: inventory.RoleWorker, SSH: OK})
+			st.Hosts = append(st.Hosts, facts.Host{Name: "w-1", Role: inventory.RoleWorker, SSH: facts.OK})
 			for _, fault := range row.faults {
 				fault(st)
 			}

@@ -77,7 +77,7 @@ func CollectCertificates(ctx context.Context, s *session.Session, within time.Du
 	defer cancel()
 	down := make([]error, len(c.Hosts))
 	parallel.Range(s.Cluster.Spec.Hosts, func(i int, ih inventory.Host) {
-		c.Hosts[i] = HostCertificates{Name: ih.Name, Role: ih.Role, SSH: OK, Certificates: []certs.Certificate{}}
+		c.Hosts[i] = HostCertificates{Name: ih.Name, Role: ih.Role, SSH: facts.OK, Certificates: []certs.Certificate{}}
 		if down[i] = failure.OnHost(ih.Name, c.Hosts[i].read(ctx, s, ih, within)); down[i] != nil {
 			c.Hosts[i].SSH = facts.StatusText(down[i])
 		}

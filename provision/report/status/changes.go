@@ -5,6 +5,8 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+
+	"github.com/ha-install/ha-install/provision/report/status/facts"
 )
 
 // Since returns the changes from before to st, in report order. It ignores numbers that
@@ -61,7 +63,7 @@ func (st Status) trackedValues() []statusValue {
 		if h.HoldsVIP {
 			w = append(w, statusValue{h.Name + " VIP", "holds it"})
 		}
-		if h.SSH == OK {
+		if h.SSH == facts.OK {
 			w = append(w, statusValue{h.Name + " boot", h.BootID})
 		}
 	}
@@ -77,7 +79,7 @@ func (st Status) trackedValues() []statusValue {
 // coarseState reduces any error to "down", because error texts vary between reports.
 func coarseState(state string) string {
 	switch state {
-	case "", OK, "Ready":
+	case "", facts.OK, "Ready":
 		return state
 	}
 	return "down"

@@ -6,7 +6,6 @@ import (
 
 	"github.com/ha-install/ha-install/provision/base/units"
 	"github.com/ha-install/ha-install/provision/report/status/advise"
-	"github.com/ha-install/ha-install/provision/report/status/facts"
 	"github.com/ha-install/ha-install/provision/report/status/judge"
 	"github.com/ha-install/ha-install/provision/report/status/read"
 	"github.com/ha-install/ha-install/provision/run/session"
@@ -17,26 +16,23 @@ import (
 // connecting, while it queries the others.
 func Collect(ctx context.Context, s *session.Session) Status {
 	began := s.RoundStart()
-	seen := read.Cluster(ctx, s, began)
-	st := publish(seen)
+	st := publish(read.Cluster(ctx, s, began))
 	st.Schema = Schema
 	st.Cluster = s.Cluster.Metadata.Name
 	st.Took = units.Seconds(time.Since(began).Round(time.Millisecond))
-	st.conclude(&seen)
+	st.Evaluate()
 	return st
 }
 
 // Evaluate derives State, Operations, Causes, Problems, Warnings and Thresholds from the
 // observed facts. It is deterministic.
-func (st *Status) Evaluate() { st.conclude(st.facts()) }
-
-func (st *Status) conclude(seen *facts.Cluster) {
+func (st *Status) Evaluate() {
+	seen := st.facts()
 	v := judge.Cluster(seen)
 	st.State, st.Operations, st.Zones = v.State, v.Operations, v.Zones
 	st.Problems, st.Warnings, st.Thresholds = v.Problems, v.Warnings, v.Crossed
-	st.Backups = publishBackups(v.Backups)
+	st.Backups, st.ChangeLog = v.Backups, v.ChangeLog
 	st.MovedAside = movedAside(seen)
-	st.ChangeLog = each(v.ChangeLog, publishSafeChange)
 	st.Causes = each(advise.Causes(seen, v), publishCause)
 	for _, h := range st.Hosts {
 		if h.Renewal != nil {

@@ -41,11 +41,11 @@ func TestLocalBalancers(t *testing.T) {
 		t.Run(row.name, func(t *testing.T) {
 			st := healthyStatus(func(st *Status) {
 				for i := range st.Hosts {
-					st.Hosts[i].details.Address = up(i + 1).Address
+					st.Hosts[i].Address = up(i + 1).Address
 				}
 				for i := range row.workers {
-					st.Hosts = append(st.Hosts, HostStatus{
-						Name: fmt.Sprint("w-", i+1), Role: inventory.RoleWorker, SSH: OK, LocalBalancer: true,
+					st.Hosts = append(st.Hosts, facts.Host{
+						Name: fmt.Sprint("w-", i+1), Role: inventory.RoleWorker, SSH: facts.OK, LocalBalancer: true,
 						Backend: &haproxy.View{Servers: append([]haproxy.Server{up(1), up(2)}, row.others...)},
 					})
 				}

@@ -23,11 +23,11 @@ func TestOldDataMayGoOnlyWhenNoRepairNeedsIt(t *testing.T) {
 		"all is well":                  {func(*Status) {}, command},
 		"a rotation awaits its finish": {in(gatekeeper.CARotation), command},
 		"a restore is unfinished":      {in(gatekeeper.Restore), ""},
-		"an operation runs":            {func(st *Status) { st.Running = []Running{{}} }, ""},
+		"an operation runs":            {func(st *Status) { st.Running = []facts.Running{{}} }, ""},
 		"etcd has no quorum":           {func(st *Status) { st.Quorum.State = quorum.NoQuorum }, ""},
 	} {
 		st := healthyStatus(func(st *Status) {
-			st.Hosts[1].details.MovedAside = []facts.MovedAside{{Path: oldMember, Bytes: 3e9}}
+			st.Hosts[1].MovedAside = []facts.MovedAside{{Path: oldMember, Bytes: 3e9}}
 			row.is(st)
 		})
 		if want := []MovedAside{{"cp-2", oldMember, 3e9, row.want}}; !slices.Equal(st.MovedAside, want) {
@@ -44,8 +44,8 @@ func TestAMasterWithoutSpaceForARestoreGetsAWarning(t *testing.T) {
 	} {
 		st := healthyStatus(func(st *Status) {
 			st.Quorum.Members = []quorum.Member{{Name: "cp-1", Host: "cp-1", Role: quorum.Voter, Healthy: true, DBSize: 1e9}}
-			st.Hosts[0].Disks = []Disk{{Path: "/"}, {Path: "/var/lib/etcd", FreeBytes: free}}
-			st.Hosts[0].details.MovedAside = []facts.MovedAside{{Path: oldMember, Bytes: 3e9}}
+			st.Hosts[0].Disks = []facts.Disk{{Path: "/"}, {Path: "/var/lib/etcd", FreeBytes: free}}
+			st.Hosts[0].MovedAside = []facts.MovedAside{{Path: oldMember, Bytes: 3e9}}
 		})
 		if !slices.Equal(st.Warnings, want) || st.State != quorum.Pass {
 			t.Errorf("with %d bytes free: %s, %q", free, st.State, st.Warnings)

@@ -16,7 +16,7 @@ func TestWhichRestartsAreNoAlarm(t *testing.T) {
 		return func(st *Status) { st.Hosts[host].Uptime = units.Seconds(time.Duration(minutes) * time.Minute) }
 	}
 	ran := func(from, to int) func(*Status) {
-		return func(st *Status) { st.Hosts[2].details.Operations = []facts.Span{{From: ago(from), To: ago(to)}} }
+		return func(st *Status) { st.Hosts[2].Operations = []facts.Span{{From: ago(from), To: ago(to)}} }
 	}
 	const own, master, worker = 0, 1, 3
 	for _, row := range []struct {
@@ -34,12 +34,12 @@ func TestWhichRestartsAreNoAlarm(t *testing.T) {
 		{"a verb had ended a minute before", ran(25, 21), false, true},
 		{"a verb ran later", ran(10, 9), false, true},
 		{"no verb kills for lack of memory", ran(25, 19), true, true},
-		{"a verb runs now", func(st *Status) { st.Running = []Running{{}} }, false, false},
+		{"a verb runs now", func(st *Status) { st.Running = []facts.Running{{}} }, false, false},
 		{"it is still down, and has a cause", func(st *Status) { st.Hosts[own].Scheduler = "refused" }, false, false},
 	} {
 		st := healthyStatus(func(st *Status) {
-			st.Hosts = append(st.Hosts, HostStatus{Name: "w-1", Role: inventory.RoleWorker, SSH: OK})
-			st.Hosts[own].details.Restarts = []facts.Restart{{Component: "kube-scheduler", At: ago(20), ExitCode: 1, OutOfMemory: row.oom}}
+			st.Hosts = append(st.Hosts, facts.Host{Name: "w-1", Role: inventory.RoleWorker, SSH: facts.OK})
+			st.Hosts[own].Restarts = []facts.Restart{{Component: "kube-scheduler", At: ago(20), ExitCode: 1, OutOfMemory: row.oom}}
 			row.beside(st)
 		})
 		if warned := strings.Contains(strings.Join(st.Warnings, "\n"), "cp-1: kube-scheduler restarted 20m0s ago"); warned != row.warned {

@@ -13,6 +13,7 @@ import (
 	"github.com/ha-install/ha-install/provision/backup/restorable"
 	"github.com/ha-install/ha-install/provision/backup/schedule"
 	"github.com/ha-install/ha-install/provision/etcd/quorum"
+	"github.com/ha-install/ha-install/provision/report/status/facts"
 	"github.com/ha-install/ha-install/templates"
 )
 
@@ -49,19 +50,19 @@ func protect(st *Status) {
 	last := schedule.RecordOf(backupOf(time.Hour), "cp-2")
 	for i := range st.Hosts {
 		h := &st.Hosts[i]
-		h.details.Files.Marker.CASHA256, h.details.APIServerAge, h.details.Holdings = "ca", time.Hour, holding(time.Hour, 3*time.Second)
-		h.details.ChangeLog = &changelog.State{
+		h.Files.Marker.CASHA256, h.APIServerAge, h.Holdings = "ca", time.Hour, holding(time.Hour, 3*time.Second)
+		h.ChangeLog = &changelog.State{
 			Since: statusTime.Add(-24 * time.Hour), Newest: changelog.Position{Time: statusTime},
 			Copies: []changelog.Copy{{Place: bucket, Newest: changelog.Position{Revision: 1, Time: statusTime.Add(-50 * time.Second)}}},
 		}
-		h.Schedule = &ScheduleStatus{Timer: "active", Result: "success", config: config, State: schedule.State{
+		h.Schedule = &facts.Schedule{Timer: "active", Result: "success", Config: config, State: schedule.State{
 			For: schedule.Subject(config, 0xa, "ca"), Since: statusTime.Add(-30 * 24 * time.Hour), At: statusTime.Add(-time.Minute), Last: &last,
 			Sent: &schedule.Sent{Backup: last.Path, Tried: statusTime.Add(-time.Minute), Copies: []schedule.Copy{{Place: bucket}}},
 		}}
 	}
 }
 
-func onMasters(n int, change func(*HostStatus)) func(*Status) {
+func onMasters(n int, change func(*facts.Host)) func(*Status) {
 	return func(st *Status) {
 		for i := range n {
 			change(&st.Hosts[i])
@@ -78,7 +79,7 @@ func both(changes ...func(*Status)) func(*Status) {
 }
 
 func holds(n int, h restorable.Holdings) func(*Status) {
-	return onMasters(n, func(master *HostStatus) { master.details.Holdings = h })
+	return onMasters(n, func(master *facts.Host) { master.Holdings = h })
 }
 
 func inBucket(h restorable.Holdings, err error) func(*Status) {
@@ -105,11 +106,11 @@ func placeCases() []protectionCase {
 	former := changed(whole(), func(h *restorable.Holdings) { h.Backups[0].Manifest.ClusterID = 0xb })
 	keyless := changed(whole(), func(h *restorable.Holdings) { h.Backups[0].Manifest.Keys = nil })
 	fresh := restorable.Holdings{Backups: []backup.Entry{backupOf(2 * time.Minute)}, Files: []changelog.File{logOf(time.Minute, 3*time.Second)}}
-	isNew := onMasters(3, func(h *HostStatus) {
+	isNew := onMasters(3, func(h *facts.Host) {
 		h.Schedule.Since, h.Schedule.Last, h.Schedule.Sent = statusTime.Add(-time.Minute), nil, nil
 	})
-	restored := onMasters(3, func(h *HostStatus) { h.Schedule.For, h.Schedule.Last = "another history", nil })
-	timersHang := onMasters(3, func(h *HostStatus) { h.Schedule.At = statusTime.Add(-time.Hour) })
+	restored := onMasters(3, func(h *facts.Host) { h.Schedule.For, h.Schedule.Last = "another history", nil })
+	timersHang := onMasters(3, func(h *facts.Host) { h.Schedule.At = statusTime.Add(-time.Hour) })
 	overdue := both(holds(3, holding(13*time.Hour, 3*time.Second)))
 	return []protectionCase{
 		{"all is fine", both(), "3s 40s", "", ""},
@@ -127,40 +128,40 @@ func placeCases() []protectionCase {
 		{"two have", holds(2, nothing), "3s 40s", "only cp-3 has a current backup", ""},
 		{"a backup of twice the period is fine", holds(3, holding(12*time.Hour, 3*time.Second)), "3s 40s", "", ""},
 		{"an older one is not", overdue, "3s 40s", "its newest backup is 13h0m0s old, and one is due every 6h0m0s", ""},
-		{"but for a cluster that has just started", both(overdue, onMasters(3, func(h *HostStatus) { h.details.APIServerAge = time.Minute })), "3s 40s", "", "13h0m0s old"},
+		{"but for a cluster that has just started", both(overdue, onMasters(3, func(h *facts.Host) { h.APIServerAge = time.Minute })), "3s 40s", "", "13h0m0s old"},
 		{"the first backup is under way", both(holds(3, nothing), inBucket(nothing, nil), isNew), "none none", "", ""},
 		{"so is the first after a restore", both(holds(3, former), inBucket(former, nil), restored), "none none", "", ""},
 		{"timers that hang get no time for it", both(holds(3, former), restored, timersHang), "none 40s", "on the masters: no complete backup", ""},
 		{"only the masters reach the destination", inBucket(nothing, errors.New("no route")), "3s none", "", "this machine cannot list it: no route"},
-		{"nobody has reached it lately", both(inBucket(nothing, errors.New("no route")), onMasters(3, func(h *HostStatus) { h.Schedule.Sent.Tried = time.Time{} })),
+		{"nobody has reached it lately", both(inBucket(nothing, errors.New("no route")), onMasters(3, func(h *facts.Host) { h.Schedule.Sent.Tried = time.Time{} })),
 			"3s none", "this machine cannot list it: no route", ""},
 		{"the backup has no keys", holds(3, keyless), "3s 40s", "", "has no keys"},
 	}
 }
 
 func timerCases() []protectionCase {
-	one := func(change func(*HostStatus)) func(*Status) { return onMasters(1, change) }
-	noTimer := both(onMasters(3, func(h *HostStatus) { h.Schedule = nil }), func(st *Status) { st.details.BackupInterval = backupEvery })
+	one := func(change func(*facts.Host)) func(*Status) { return onMasters(1, change) }
+	noTimer := both(onMasters(3, func(h *facts.Host) { h.Schedule = nil }), func(st *Status) { st.details.BackupInterval = backupEvery })
 	return []protectionCase{
-		{"no backups are scheduled", onMasters(3, func(h *HostStatus) { h.Schedule = nil }), "", "", ""},
+		{"no backups are scheduled", onMasters(3, func(h *facts.Host) { h.Schedule = nil }), "", "", ""},
 		{"the default is not applied yet", noTimer, "", "", "no master takes a backup every 6h0m0s yet"},
 		{"the inventory's schedule is not", both(noTimer, func(st *Status) { st.details.BackupsAsked = true }), "", "no master has the timer", ""},
-		{"a timer is missing", one(func(h *HostStatus) { h.Schedule = nil }), "3s 40s", "", "cp-1: no timer for scheduled backups, which cp-2, cp-3 have"},
-		{"a master that is off is told once, elsewhere", one(func(h *HostStatus) { h.Schedule, h.SSH = nil, "off" }), "3s 40s", "cp-1: off", ""},
-		{"a timer is stopped", one(func(h *HostStatus) { h.Schedule.Timer = "inactive" }), "3s 40s", "", "cp-1: the timer of scheduled backups is inactive"},
-		{"the last run failed", one(func(h *HostStatus) { h.Schedule.Err = "no space" }), "3s 40s", "", "cp-1: scheduled backups: no space"},
-		{"a copy has failed", one(func(h *HostStatus) {
+		{"a timer is missing", one(func(h *facts.Host) { h.Schedule = nil }), "3s 40s", "", "cp-1: no timer for scheduled backups, which cp-2, cp-3 have"},
+		{"a master that is off is told once, elsewhere", one(func(h *facts.Host) { h.Schedule, h.SSH = nil, "off" }), "3s 40s", "cp-1: off", ""},
+		{"a timer is stopped", one(func(h *facts.Host) { h.Schedule.Timer = "inactive" }), "3s 40s", "", "cp-1: the timer of scheduled backups is inactive"},
+		{"the last run failed", one(func(h *facts.Host) { h.Schedule.Err = "no space" }), "3s 40s", "", "cp-1: scheduled backups: no space"},
+		{"a copy has failed", one(func(h *facts.Host) {
 			h.Schedule.Sent.Copies = []schedule.Copy{{Place: "masters:///c on cp-3", Err: "no route"}}
 		}),
 			"3s 40s", "", "is not at masters:///c on cp-3: no route"},
-		{"the program was killed", one(func(h *HostStatus) { h.Schedule.Result = "signal" }), "3s 40s", "", "cp-1: the service of scheduled backups ended with signal"},
-		{"a master is silent", one(func(h *HostStatus) { h.Schedule.At = statusTime.Add(-7 * time.Hour) }), "3s 40s", "", "cp-1: the backup timer has not run since"},
-		{"one recorder hangs", one(func(h *HostStatus) { h.details.ChangeLog.Newest.Time = statusTime.Add(-time.Hour) }), "3s 40s", "", "cp-1: its log of changes ends at"},
-		{"one has failed", one(func(h *HostStatus) { h.details.ChangeLog.Err = "no space" }), "3s 40s", "", "cp-1: its log of changes has stopped: no space"},
-		{"one has never run", one(func(h *HostStatus) { h.details.ChangeLog = &changelog.State{} }), "3s 40s", "", "cp-1: it has not begun"},
-		{"all are just starting", onMasters(3, func(h *HostStatus) { h.details.ChangeLog = &changelog.State{} }), "3s 40s", "", ""},
-		{"one cannot send", one(func(h *HostStatus) { h.details.ChangeLog.Copies[0].Err = "denied" }), "3s 40s", "", "cp-1: it cannot send its log of changes: denied"},
-		{"one has trimmed", one(func(h *HostStatus) { h.details.ChangeLog.Trimmed = statusTime.Add(-time.Hour) }), "3s 40s", "", "cp-1: its disk is short"},
+		{"the program was killed", one(func(h *facts.Host) { h.Schedule.Result = "signal" }), "3s 40s", "", "cp-1: the service of scheduled backups ended with signal"},
+		{"a master is silent", one(func(h *facts.Host) { h.Schedule.At = statusTime.Add(-7 * time.Hour) }), "3s 40s", "", "cp-1: the backup timer has not run since"},
+		{"one recorder hangs", one(func(h *facts.Host) { h.ChangeLog.Newest.Time = statusTime.Add(-time.Hour) }), "3s 40s", "", "cp-1: its log of changes ends at"},
+		{"one has failed", one(func(h *facts.Host) { h.ChangeLog.Err = "no space" }), "3s 40s", "", "cp-1: its log of changes has stopped: no space"},
+		{"one has never run", one(func(h *facts.Host) { h.ChangeLog = &changelog.State{} }), "3s 40s", "", "cp-1: it has not begun"},
+		{"all are just starting", onMasters(3, func(h *facts.Host) { h.ChangeLog = &changelog.State{} }), "3s 40s", "", ""},
+		{"one cannot send", one(func(h *facts.Host) { h.ChangeLog.Copies[0].Err = "denied" }), "3s 40s", "", "cp-1: it cannot send its log of changes: denied"},
+		{"one has trimmed", one(func(h *facts.Host) { h.ChangeLog.Trimmed = statusTime.Add(-time.Hour) }), "3s 40s", "", "cp-1: its disk is short"},
 	}
 }
 

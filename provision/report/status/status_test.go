@@ -12,20 +12,21 @@ import (
 	"github.com/ha-install/ha-install/provision/base/units"
 	"github.com/ha-install/ha-install/provision/etcd/quorum"
 	"github.com/ha-install/ha-install/provision/machine/haproxy"
+	"github.com/ha-install/ha-install/provision/report/status/facts"
 )
 
 var statusTime = time.Date(2026, 11, 22, 12, 0, 0, 0, time.UTC)
 
 func TestStatusProblems(t *testing.T) {
 	st := Status{
-		Hosts: []HostStatus{
-			{Name: "cp-1", SSH: OK, APIServer: OK, Scheduler: OK, Kubelet: OK, Node: "Ready", Pods: map[string]string{"etcd": "ready", "kube-scheduler": "starting"}},
+		Hosts: []facts.Host{
+			{Name: "cp-1", SSH: facts.OK, APIServer: facts.OK, Scheduler: facts.OK, Kubelet: facts.OK, Node: "Ready", Pods: map[string]string{"etcd": "ready", "kube-scheduler": "starting"}},
 			{Name: "cp-2", SSH: "cp-2: connection timed out", Kubelet: "not asked"},
-			{Name: "cp-3", SSH: OK, APIServer: "not ready: etcd", ControllerManager: OK, Scheduler: "refused", Kubelet: OK, Node: "not ready: no network", Pods: map[string]string{"kube-scheduler": "not ready", "etcd": "CrashLoopBackOff"}},
-			{Name: "lb-1", SSH: OK, Units: map[string]string{"keepalived": "not active", "haproxy": OK}, BackendErr: "no answer in time"},
-			{Name: "w-1", SSH: OK, Kubelet: OK},
+			{Name: "cp-3", SSH: facts.OK, APIServer: "not ready: etcd", ControllerManager: facts.OK, Scheduler: "refused", Kubelet: facts.OK, Node: "not ready: no network", Pods: map[string]string{"kube-scheduler": "not ready", "etcd": "CrashLoopBackOff"}},
+			{Name: "lb-1", SSH: facts.OK, Units: map[string]string{"keepalived": "not active", "haproxy": facts.OK}, BackendErr: "no answer in time"},
+			{Name: "w-1", SSH: facts.OK, Kubelet: facts.OK},
 		},
-		Endpoint: Endpoint{Address: "198.51.100.100:6443", Err: "refused"},
+		Endpoint: facts.Endpoint{Address: "198.51.100.100:6443", Err: "refused"},
 	}
 	st.Evaluate()
 	want := []string{
@@ -46,9 +47,9 @@ func TestStatusNamesBackendsThatAreNotServed(t *testing.T) {
 		return haproxy.Server{Name: name, State: state, Check: check, For: units.Seconds(40 * time.Second)}
 	}
 	st := healthyStatus(func(st *Status) {
-		st.Hosts = append(st.Hosts, HostStatus{Name: "lb-1", Role: inventory.RoleLoadBalancer, SSH: OK, Units: map[string]string{"haproxy": OK}, Backend: &haproxy.View{Servers: []haproxy.Server{
+		st.Hosts = append(st.Hosts, facts.Host{Name: "lb-1", Role: inventory.RoleLoadBalancer, SSH: facts.OK, Units: map[string]string{"haproxy": facts.OK}, Backend: &haproxy.View{Servers: []haproxy.Server{
 			server("cp-1", haproxy.Down, "L4CON: Connection refused"), server("cp-2", haproxy.Drained, "L7OK 200"), server("cp-9", haproxy.Up, "L7OK 200"),
-		}}}, HostStatus{Name: "lb-2", Role: inventory.RoleLoadBalancer, SSH: OK, Units: map[string]string{"haproxy": "not active"}, BackendErr: "no socket"})
+		}}}, facts.Host{Name: "lb-2", Role: inventory.RoleLoadBalancer, SSH: facts.OK, Units: map[string]string{"haproxy": "not active"}, BackendErr: "no socket"})
 	})
 	bad := strings.Join(st.Problems, "\n")
 	for _, want := range []string{"lb-1: backend cp-1 is DOWN for 40s (L4CON: Connection refused)", "lb-1: backend cp-2 is DRAINED for 40s", "lb-1: backend cp-3 is not configured", "lb-1: backend cp-9 is not a master in the inventory, and is UP for 40s", "lb-2: haproxy: not active"} {
@@ -66,7 +67,7 @@ func healthyStatus(sick func(*Status)) Status {
 	st := Status{At: statusTime, Quorum: quorum.Verdict{State: quorum.Pass}}
 	for i := 1; i <= 3; i++ {
 		name := fmt.Sprintf("cp-%d", i)
-		st.Hosts = append(st.Hosts, HostStatus{Name: name, Role: inventory.RoleControlPlane, SSH: OK, APIServer: OK, Clock: &Clock{Within: units.Seconds(10 * time.Millisecond)}})
+		st.Hosts = append(st.Hosts, facts.Host{Name: name, Role: inventory.RoleControlPlane, SSH: facts.OK, APIServer: facts.OK, Clock: &facts.Clock{Within: units.Seconds(10 * time.Millisecond)}})
 		st.Endpoint.Backends = append(st.Endpoint.Backends, name)
 	}
 	st.Endpoint.Address = "vip:6443"
@@ -81,7 +82,7 @@ func TestEvaluate(t *testing.T) {
 	expires := func(host int, in time.Duration) func(*Status) {
 		return func(st *Status) {
 			h := &st.Hosts[host-1]
-			h.Certificates = []Expiry{{File: "/pki/apiserver.crt", NotAfter: statusTime.Add(in)}, {File: "/pki/ca.crt", NotAfter: statusTime.AddDate(10, 0, 0)}}
+			h.Certificates = []facts.Expiry{{File: "/pki/apiserver.crt", NotAfter: statusTime.Add(in)}, {File: "/pki/ca.crt", NotAfter: statusTime.AddDate(10, 0, 0)}}
 			h.Expires = &h.Certificates[0]
 		}
 	}
@@ -93,7 +94,7 @@ func TestEvaluate(t *testing.T) {
 		}
 	}
 	filled := func(used float64) func(*Status) {
-		return func(st *Status) { st.Hosts[0].Disks = []Disk{{Path: "/var/lib/etcd", Used: used}} }
+		return func(st *Status) { st.Hosts[0].Disks = []facts.Disk{{Path: "/var/lib/etcd", Used: used}} }
 	}
 	for _, row := range []struct {
 		name      string
@@ -109,10 +110,10 @@ func TestEvaluate(t *testing.T) {
 		{"one with 23 hours left is a problem", expires(2, 23*time.Hour), quorum.Degraded, "cp-2: certificate /pki/apiserver.crt expires at 2026-11-23 11:00:00", "", 1},
 		{"an expired one is reported as expired", expires(2, -time.Hour), quorum.Degraded, "cp-2: certificate /pki/apiserver.crt expired at 2026-11-22 11:00:00: run ha-install certs renew INVENTORY", "", 1},
 		{"a clock offset within the round trip's uncertainty is fine", func(st *Status) {
-			st.Hosts[0].Clock = &Clock{Offset: units.Seconds(600 * time.Millisecond), Within: units.Seconds(200 * time.Millisecond)}
+			st.Hosts[0].Clock = &facts.Clock{Offset: units.Seconds(600 * time.Millisecond), Within: units.Seconds(200 * time.Millisecond)}
 		}, quorum.Pass, "", "", 0},
 		{"two balancers hold the VIP", func(st *Status) {
-			st.Hosts = append(st.Hosts, HostStatus{Name: "lb-1", SSH: OK, HoldsVIP: true}, HostStatus{Name: "lb-2", SSH: OK, HoldsVIP: true})
+			st.Hosts = append(st.Hosts, facts.Host{Name: "lb-1", SSH: facts.OK, HoldsVIP: true}, facts.Host{Name: "lb-2", SSH: facts.OK, HoldsVIP: true})
 		}, quorum.Degraded, "lb-1 and lb-2 hold the VIP at once, because their keepalived instances cannot reach each other: let IP protocol 112 (VRRP) pass between them", "", 0},
 		{"a clock off by a second warns", ahead(0, time.Second), quorum.Pass, "", "cp-2: its clock is +1.000 s from this machine's", 1},
 		{"a clock behind warns too", ahead(0, 0, -2*time.Second), quorum.Pass, "", "cp-3: its clock is -2.000 s", 1},
@@ -123,12 +124,12 @@ func TestEvaluate(t *testing.T) {
 		{"one 96 % full is a problem", filled(0.96), quorum.Degraded, "cp-1: the file system of /var/lib/etcd is 96 % full", "", 1},
 		{"a master that does not answer at the endpoint is a problem", func(st *Status) { st.Endpoint.Backends = []string{"cp-1", "cp-3"} }, quorum.Degraded, "endpoint vip:6443: 2 of 3 masters answer there: cp-1, cp-3", "", 0},
 		{"a master that does not reach the endpoint is a problem: the balancer cannot hairpin", func(st *Status) {
-			st.Endpoint.From = []EndpointView{{Host: "cp-1", Backends: []string{"cp-2", "cp-3"}, Err: "no answer in time"}, {Host: "cp-2", Backends: st.Endpoint.Backends}}
+			st.Endpoint.From = []facts.EndpointView{{Host: "cp-1", Backends: []string{"cp-2", "cp-3"}, Err: "no answer in time"}, {Host: "cp-2", Backends: st.Endpoint.Backends}}
 		}, quorum.Degraded, "endpoint vip:6443 from cp-1: no answer in time", "", 0},
 		{"a backend that one master did not reach warns", func(st *Status) {
-			st.Endpoint.From = []EndpointView{{Host: "cp-1", Backends: []string{"cp-2", "cp-3"}}, {Host: "cp-2", Backends: st.Endpoint.Backends}}
+			st.Endpoint.From = []facts.EndpointView{{Host: "cp-1", Backends: []string{"cp-2", "cp-3"}}, {Host: "cp-2", Backends: st.Endpoint.Backends}}
 		}, quorum.Pass, "", "endpoint vip:6443 from cp-1: only cp-2, cp-3 answered", 0},
-		{"an endpoint that the operator cannot reach only warns", func(st *Status) { st.Endpoint.Operator = &EndpointView{Host: "operator", Err: "refused"} }, quorum.Pass, "", "endpoint vip:6443 from this machine: refused", 0},
+		{"an endpoint that the operator cannot reach only warns", func(st *Status) { st.Endpoint.Operator = &facts.EndpointView{Host: "operator", Err: "refused"} }, quorum.Pass, "", "endpoint vip:6443 from this machine: refused", 0},
 		{"a problem beside PASS makes it DEGRADED", func(st *Status) { st.Hosts[2].Scheduler = "refused" }, quorum.Degraded, "cp-3: scheduler: refused", "", 0},
 		{"a problem does not make NO QUORUM better", func(st *Status) { st.Quorum.State, st.Hosts[2].Scheduler = quorum.NoQuorum, "refused" }, quorum.NoQuorum, "cp-3: scheduler: refused", "", 0},
 		{"an alarm shows its remedy", func(st *Status) {
@@ -165,7 +166,7 @@ func TestEvaluate(t *testing.T) {
 func TestAnExpiringCertificateBlocksOperations(t *testing.T) {
 	st := healthyStatus(func(st *Status) {
 		st.Quorum.Numbers, st.Quorum.Proven = quorum.Numbers{Voters: 3, Quorum: 2, Healthy: 3, CanLose: 1}, true
-		st.Hosts[1].Certificates = []Expiry{{File: "/pki/apiserver.crt", NotAfter: statusTime.Add(time.Hour)}}
+		st.Hosts[1].Certificates = []facts.Expiry{{File: "/pki/apiserver.crt", NotAfter: statusTime.Add(time.Hour)}}
 		st.Hosts[1].Expires = &st.Hosts[1].Certificates[0]
 	})
 	for _, d := range st.Operations {

@@ -108,7 +108,7 @@ func CollectVersions(ctx context.Context, s *session.Session) Versions {
 	var wg, apis sync.WaitGroup
 	for i, ih := range s.Cluster.Spec.Hosts {
 		h := &v.Hosts[i]
-		*h = HostVersions{Name: ih.Name, Role: ih.Role, Balances: s.Cluster.Balances(ih), LocalBalancer: s.Cluster.HasLocalBalancer(ih), SSH: OK}
+		*h = HostVersions{Name: ih.Name, Role: ih.Role, Balances: s.Cluster.Balances(ih), LocalBalancer: s.Cluster.HasLocalBalancer(ih), SSH: facts.OK}
 		wg.Go(func() {
 			if down[i] = collectHostVersions(asked, s, ih, h); down[i] != nil {
 				h.SSH = facts.StatusText(down[i])
@@ -256,7 +256,7 @@ func newVersionCensus(hosts []HostVersions) versionCensus {
 		if h.Role == inventory.RoleLoadBalancer {
 			continue
 		}
-		if h.SSH != OK {
+		if h.SSH != facts.OK {
 			c.unreachable = append(c.unreachable, h.Name)
 		}
 		for _, name := range versions.Components {

@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"github.com/ha-install/ha-install/inventory"
+	"github.com/ha-install/ha-install/provision/report/status/facts"
 	"github.com/ha-install/ha-install/provision/report/versions"
 )
 
@@ -14,7 +15,7 @@ import (
 func versionsOf(of ...string) Versions {
 	v := Versions{Offer: VersionTarget{Kubernetes: "v1.36.3", Bundle: true}, Hosts: []HostVersions{{Name: "lb-1", Role: inventory.RoleLoadBalancer, SSH: "down"}}}
 	for i, name := range []string{"cp-1", "cp-2", "cp-3", "w-1"} {
-		h := HostVersions{Name: name, Role: inventory.RoleControlPlane, SSH: OK}
+		h := HostVersions{Name: name, Role: inventory.RoleControlPlane, SSH: facts.OK}
 		if i == 3 {
 			h.Role = inventory.RoleWorker
 		}

@@ -20,6 +20,7 @@ import (
 	"github.com/ha-install/ha-install/provision/machine/kubehost"
 	"github.com/ha-install/ha-install/provision/machine/layout"
 	"github.com/ha-install/ha-install/provision/report/status"
+	"github.com/ha-install/ha-install/provision/report/status/facts"
 	"github.com/ha-install/ha-install/provision/run/session"
 	"github.com/ha-install/ha-install/provision/step/controlplane"
 	"github.com/ha-install/ha-install/provision/step/node"
@@ -395,7 +396,7 @@ func wantFacts(t *testing.T, st status.Status) {
 		if h.Role != inventory.RoleControlPlane {
 			continue
 		}
-		if h.ControllerManager != status.OK || h.Scheduler != status.OK || h.Kubelet != status.OK || h.APIServer != status.OK || len(h.Certificates) < 6 || h.Expires == nil || len(h.Disks) != 2 {
+		if h.ControllerManager != facts.OK || h.Scheduler != facts.OK || h.Kubelet != facts.OK || h.APIServer != facts.OK || len(h.Certificates) < 6 || h.Expires == nil || len(h.Disks) != 2 {
 			t.Errorf("%+v", h)
 		}
 	}

@@ -56,28 +56,34 @@ type Details struct {
 // Running is an operation in progress, according to the host locks.
 type Running struct {
 	host.Holder
-	Hosts []string
-	Age   units.Seconds
+	Hosts []string      `json:"hosts"`
+	Age   units.Seconds `json:"ageSeconds"` // age of the oldest lock, by its host's clock
 }
 
 // Leader says which node leads a component.
-type Leader struct{ Component, Node string }
+type Leader struct {
+	Component string `json:"component"`
+	Node      string `json:"node"`
+}
 
 // Endpoint is the status of the address that clients connect to.
 type Endpoint struct {
-	Address  string
-	Backends []string
-	Via      string
-	Err      string
-	From     []EndpointView
-	Operator *EndpointView
+	Address  string   `json:"address"`
+	Backends []string `json:"backends,omitempty"` // masters that answered there
+	Via      string   `json:"via,omitempty"`      // the first host from which it was reached
+	Err      string   `json:"error,omitempty"`    // why no host reached it
+	// From is the endpoint as each control plane node sees it. It reveals a balancer that
+	// cannot route a backend's connection back to it (hairpinning).
+	From []EndpointView `json:"from,omitempty"`
+	// Operator is the endpoint as seen from the local machine, which need not reach it.
+	Operator *EndpointView `json:"operator,omitempty"`
 }
 
 // EndpointView is the endpoint as one machine sees it.
 type EndpointView struct {
-	Host     string
-	Backends []string
-	Err      string
+	Host     string   `json:"host"`
+	Backends []string `json:"backends,omitempty"`
+	Err      string   `json:"error,omitempty"`
 }
 
 // Member returns the etcd member of a host.

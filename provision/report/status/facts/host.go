@@ -24,43 +24,55 @@ import (
 	"github.com/ha-install/ha-install/templates"
 )
 
-// Host is what is known of one host. An empty state means that it was not checked.
+// Host is the status of one host. An empty string means not checked; "ok" means healthy.
 type Host struct {
-	Name              string
-	Role              inventory.Role
-	Zone              string
-	Balances          bool
-	LocalBalancer     bool
-	SSH               string
-	APIServer         string
-	ControllerManager string
-	Scheduler         string
-	Kubelet           string
-	Containerd        string
-	Node              string
-	Version           string
-	Pods              map[string]string
-	NetworkPolicy     string
-	KubeProxy         string
-	EtcdDataGone      bool
-	Units             map[string]string
-	HoldsVIP          bool
-	HoldsIPv6VIP      *bool
-	Backend           *haproxy.View
-	BackendErr        string
-	Conditions        []Condition
-	StrayManifests    []string
-	Unchecked         []string
-	BootID            string
-	Uptime            units.Seconds
-	Clock             *Clock
-	Disks             []Disk
-	Certificates      []Expiry
-	Expires           *Expiry
-	Schedule          *Schedule
-	Renewal           *Renewal
-	KubeletServing    *Expiry
-	HostDetails
+	Name              string            `json:"name"`
+	Role              inventory.Role    `json:"role"`
+	Zone              string            `json:"zone,omitempty"`
+	Balances          bool              `json:"balances,omitempty"`      // it should run haproxy and keepalived
+	LocalBalancer     bool              `json:"localBalancer,omitempty"` // it should run a haproxy for itself
+	SSH               string            `json:"ssh"`
+	APIServer         string            `json:"apiserver,omitempty"`
+	ControllerManager string            `json:"controllerManager,omitempty"`
+	Scheduler         string            `json:"scheduler,omitempty"`
+	Kubelet           string            `json:"kubelet,omitempty"`
+	Containerd        string            `json:"containerd,omitempty"`
+	Node              string            `json:"node,omitempty"`          // "Ready", or why not
+	Version           string            `json:"version,omitempty"`       // of the kubelet
+	Pods              map[string]string `json:"pods,omitempty"`          // static pods by component
+	NetworkPolicy     string            `json:"networkPolicy,omitempty"` // the pod that enforces policies
+	KubeProxy         string            `json:"kubeProxy,omitempty"`
+	EtcdDataGone      bool              `json:"etcdDataGone,omitempty"`
+	Units             map[string]string `json:"units,omitempty"` // haproxy, keepalived
+	HoldsVIP          bool              `json:"holdsVIP,omitempty"`
+	// HoldsIPv6VIP is nil if the cluster has none, or if the host did not answer.
+	HoldsIPv6VIP *bool `json:"holdsIPv6VIP,omitempty"`
+	// Backend is the state of the API servers in this host's HAProxy. It is nil if HAProxy
+	// did not answer; BackendErr says why.
+	Backend    *haproxy.View `json:"backend,omitempty"`
+	BackendErr string        `json:"backendError,omitempty"`
+
+	// Conditions are the Node's conditions that should not hold.
+	Conditions []Condition `json:"conditions,omitempty"`
+	// StrayManifests are files that define one of the control plane's static pods a second time.
+	StrayManifests []string `json:"strayManifests,omitempty"`
+	// Unchecked lists the checks that could not be made, each with the reason.
+	Unchecked []string `json:"unchecked,omitempty"`
+
+	BootID string        `json:"bootID,omitempty"`
+	Uptime units.Seconds `json:"uptimeSeconds,omitempty"`
+	// Clock is nil if the host's clock could not be read.
+	Clock        *Clock   `json:"clock,omitempty"`
+	Disks        []Disk   `json:"disks,omitempty"`
+	Certificates []Expiry `json:"certificates,omitempty"` // soonest first
+	Expires      *Expiry  `json:"firstExpiry,omitempty"`
+	// Schedule is a master's backup schedule status; nil if it has no schedule.
+	Schedule *Schedule `json:"schedule,omitempty"`
+	// Renewal is set for a master, and KubeletServing for a node, if the inventory has autoRenew.
+	Renewal        *Renewal `json:"renewal,omitempty"`
+	KubeletServing *Expiry  `json:"kubeletServingCertificate,omitempty"`
+
+	HostDetails `json:"-"`
 }
 
 // HostDetails are the facts of a host that status judges, but does not publish.
@@ -101,7 +113,10 @@ type HostDetails struct {
 }
 
 // Clock compares a host's clock with the local one.
-type Clock struct{ Offset, Within units.Seconds }
+type Clock struct {
+	Offset units.Seconds `json:"offsetSeconds"` // positive is ahead
+	Within units.Seconds `json:"withinSeconds"` // uncertainty from the round trip
+}
 
 // MinOffset returns the lower bound of the clock's absolute offset.
 func (c Clock) MinOffset() time.Duration {
@@ -112,10 +127,12 @@ func (c Clock) String() string { return fmt.Sprintf("%+.3f s", c.Offset.Duration
 
 // Disk is the usage of the file system that holds Path.
 type Disk struct {
-	Path                  string
-	TotalBytes, FreeBytes int64
-	Used, InodesUsed      float64
-	ReadOnly              bool
+	Path       string  `json:"path"`
+	TotalBytes int64   `json:"totalBytes"`
+	FreeBytes  int64   `json:"freeBytes"` // available to non-root users
+	Used       float64 `json:"usedRatio"`
+	InodesUsed float64 `json:"inodesUsedRatio,omitempty"`
+	ReadOnly   bool    `json:"readOnly,omitempty"`
 }
 
 // MovedAside is a file or directory that a verb has left, and that the cluster does not use.
@@ -126,27 +143,44 @@ type MovedAside struct {
 
 // Expiry records when a certificate on a host expires.
 type Expiry struct {
-	File, Subject string
-	NotAfter      time.Time
+	File     string    `json:"file"`
+	Subject  string    `json:"subject"`
+	NotAfter time.Time `json:"notAfter"`
 }
 
 // Schedule is the state of one of a master's timers.
 type Schedule struct {
-	Timer, Result string
+	Timer  string `json:"timer"`  // systemd's ActiveState: "active"
+	Result string `json:"result"` // of the service's last run: "success"
 	schedule.State
-	Config templates.BackupConfig
+	Config templates.BackupConfig `json:"-"`
 
 	// These are set only for the renewal timer.
-	RenewalConfig   templates.RenewalConfig
-	Defragmentation schedule.Defragmentation
+	RenewalConfig   templates.RenewalConfig  `json:"-"`
+	Defragmentation schedule.Defragmentation `json:"-"`
+}
+
+// Failed reports whether the master's timer, its last backup, or a copy of that has failed.
+func (s *Schedule) Failed() bool {
+	failed := s.Timer != "active" || s.Err != "" || s.Result != "" && s.Result != "success"
+	if s.Sent != nil {
+		for _, at := range s.Sent.Copies {
+			failed = failed || at.Err != ""
+		}
+	}
+	return failed
 }
 
 // Renewal is the state of a master's timer that renews its certificates.
 type Renewal struct {
-	Timer       string
-	At          time.Time
-	Outcome     string
-	Result, Err string // of the service, and of the last attempt
+	Timer   string    `json:"timer"`         // systemd's ActiveState, or "missing"
+	At      time.Time `json:"time,omitzero"` // of its last run
+	Outcome string    `json:"outcome,omitempty"`
+	// Trouble says why the master cannot be relied on to renew; empty if it can. It is set after judging.
+	Trouble string `json:"trouble,omitempty"`
+
+	Result string `json:"-"` // of the service
+	Err    string `json:"-"` // of the last attempt
 }
 
 // States of a component.

@@ -53,6 +53,9 @@ func (o Cordons) String() string {
 }
 
 // Condition is a condition of a Node that should not hold.
-type Condition struct{ Type, Message string }
+type Condition struct {
+	Type    string `json:"type"` // "DiskPressure"
+	Message string `json:"message"`
+}
 
 func (c Condition) String() string { return c.Type + ": " + c.Message }

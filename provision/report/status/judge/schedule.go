@@ -13,12 +13,15 @@ import (
 
 // Backups summarizes the scheduled backups of all masters.
 type Backups struct {
-	Every   units.Seconds
-	Cron    string
-	Masters []string
-	Newest  *schedule.BackupRecord
-	Age     units.Seconds
-	Places  []Place
+	Every   units.Seconds `json:"everySeconds"`
+	Cron    string        `json:"cron,omitempty"` // the schedule, if it is a cron expression; Every is then the longest gap
+	Masters []string      `json:"masters"`        // that have the timer
+	// Newest is the backup from which the masters that answer reach the newest moment, or nil. It lies on the master that
+	// it names, and at each of its copies that has no error.
+	Newest *schedule.BackupRecord `json:"newest,omitempty"`
+	Age    units.Seconds          `json:"ageSeconds,omitempty"` // of Newest
+	// Places says what the masters together, and each destination alone, can restore now.
+	Places []Place `json:"places"`
 }
 
 // A master's timer is overdue after this many ticks plus this margin.

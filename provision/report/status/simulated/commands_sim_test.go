@@ -12,6 +12,7 @@ import (
 	"github.com/ha-install/ha-install/provision/remote/host"
 	"github.com/ha-install/ha-install/provision/remote/look"
 	"github.com/ha-install/ha-install/provision/report/status"
+	"github.com/ha-install/ha-install/provision/report/status/facts"
 	"github.com/ha-install/ha-install/provision/run/session"
 	"github.com/ha-install/ha-install/test/fake/sim"
 	"github.com/ha-install/ha-install/test/helper/clusters"
@@ -113,8 +114,8 @@ func TestAWorkerGetsOneCommand(t *testing.T) {
 		}
 
 		st, _ = collectLooking(t, w, c, "systemctl")
-		h := st.Hosts[slices.IndexFunc(st.Hosts, func(h status.HostStatus) bool { return h.Name == "w-1" })]
-		if st.State != quorum.Degraded || h.SSH != status.OK || h.Clock == nil || len(h.Disks) == 0 || !slices.Contains(h.Unchecked, "its units: no answer in time") {
+		h := st.Hosts[slices.IndexFunc(st.Hosts, func(h facts.Host) bool { return h.Name == "w-1" })]
+		if st.State != quorum.Degraded || h.SSH != facts.OK || h.Clock == nil || len(h.Disks) == 0 || !slices.Contains(h.Unchecked, "its units: no answer in time") {
 			t.Errorf("a systemd that hangs must fail only its own checks: %s, %+v", st.State, h)
 		}
 	})
