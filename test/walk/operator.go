@@ -280,7 +280,7 @@ func added(before, after string) []string {
 func (o *Operator) restoreNote() (newest state.RestoreNote) {
 	for _, ih := range o.all.ControlPlanes() {
 		var n state.RestoreNote
-		if json.Unmarshal(o.World.Host(ih.Name).Files[layout.RestoreFile].Content, &n) == nil && (n.Began.After(newest.Began) || n.Token == newest.Token && n.Done) {
+		if json.Unmarshal(o.World.Host(ih.Name).Files[state.RestoreRecord.Path].Content, &n) == nil && (n.Began.After(newest.Began) || n.Token == newest.Token && n.Done) {
 			newest = n
 		}
 	}

@@ -14,9 +14,9 @@ import (
 	"github.com/ha-install/ha-install/provision/etcd/quorum"
 	"github.com/ha-install/ha-install/provision/kube/pki"
 	"github.com/ha-install/ha-install/provision/machine/kubehost"
-	"github.com/ha-install/ha-install/provision/machine/layout"
 	"github.com/ha-install/ha-install/provision/report/kubeconfig"
 	"github.com/ha-install/ha-install/provision/run/session"
+	"github.com/ha-install/ha-install/provision/run/state"
 	"github.com/ha-install/ha-install/provision/step/snapshot"
 	"github.com/ha-install/ha-install/test/fake/kubeapi"
 	"github.com/ha-install/ha-install/test/helper/clusters"
@@ -234,7 +234,7 @@ func TestRotationsAmongOtherVerbs(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			rotation, err := pki.DecodeRotation(o.World.Host("cp-1").Files[layout.RotationFile].Content)
+			rotation, err := pki.DecodeRotation(o.World.Host("cp-1").Files[state.RotationRecord.Path].Content)
 			if err != nil || rotation.OfOldCA(config.AuthInfos["prod-admin"].ClientCertificateData) || !rotation.TrustsNext(config.Clusters["prod"].CertificateAuthorityData) {
 				t.Errorf("--finish would end the login of kubeconfig, or %v", err)
 			}
@@ -268,7 +268,7 @@ func (o *Operator) wantRecordsInBackup() {
 		o.t.Fatal(err)
 	}
 	files, err := backup.OpenKeys(filepath.Join(b.Path, backup.KeysFile), openers)
-	for _, path := range []string{layout.RotationFile, layout.EndpointChangeFile, scenario.AppliedFile} {
+	for _, path := range []string{state.RotationRecord.Path, state.EndpointRecord.Path, scenario.AppliedFile} {
 		if err != nil || !json.Valid(files[path]) {
 			o.t.Errorf("the backup lacks %s, or %v", path, err)
 		}

@@ -8,9 +8,6 @@ const (
 	MarkerFile = StateDir + "/cluster.json"
 )
 
-// RestoreFile holds the restore note on every master being restored.
-const RestoreFile = StateDir + "/restore.json"
-
 // RestoreDir holds the snapshot on each master during a restore.
 const RestoreDir = StateDir + "/restore"
 
@@ -27,14 +24,8 @@ const EtcdStepFile = StateDir + "/owed/etcd-step"
 // RestartOwedFile exists from the staging of a node's new files until their readers have restarted.
 const RestartOwedFile = StateDir + "/owed/restart"
 
-// RotationFile holds the new CAs on every master while they replace the old ones.
-const RotationFile = StateDir + "/owed/ca-rotation.json"
-
 // SavedNodeFile holds a host's Node while that is deleted and made again with an IPv6 subnet.
 const SavedNodeFile = StateDir + "/owed/node.json"
-
-// EndpointChangeFile holds the old and the new endpoint on every master while both work.
-const EndpointChangeFile = StateDir + "/owed/endpoint.json"
 
 // SettingsFile holds the kubeadm documents from which a master's static pods were last
 // written. A master created by kubeadm init has none until its first upgrade;

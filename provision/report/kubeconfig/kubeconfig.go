@@ -66,7 +66,7 @@ func outlastRotation(ctx context.Context, s *session.Session, config *clientcmda
 // readRotation asks all masters that answer: one that an earlier release has joined has no record.
 func readRotation(ctx context.Context, s *session.Session) (*pki.Rotation, error) {
 	for _, ih := range s.Connected(s.Cluster.ControlPlanes()) {
-		if rotation, err := state.ReadRotation(ctx, s.On(ih.Name)); rotation != nil || err != nil {
+		if rotation, err := state.RotationRecord.Read(ctx, s.On(ih.Name)); rotation != nil || err != nil {
 			return rotation, failure.OnHost(ih.Name, err)
 		}
 	}

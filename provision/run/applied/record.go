@@ -66,14 +66,6 @@ func Decode(data []byte) *Record {
 	return &r
 }
 
-// Later returns the more recent of two masters' records. Either may be nil.
-func (r *Record) Later(other *Record) *Record {
-	if r == nil || other != nil && other.Serial > r.Serial {
-		return other
-	}
-	return r
-}
-
 // Has reports whether d is the last applied inventory. r may be nil.
 func (r *Record) Has(d Document) bool {
 	return r != nil && r.Needs >= Level && r.Inventory.digest() == d.digest()

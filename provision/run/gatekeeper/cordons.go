@@ -7,6 +7,7 @@ import (
 
 	"github.com/ha-install/ha-install/inventory"
 	"github.com/ha-install/ha-install/provision/kube"
+	"github.com/ha-install/ha-install/provision/run/state"
 )
 
 // The marks of the cordons that last beyond a run, in kube.CordonedBy.
@@ -38,7 +39,7 @@ func (f Found) StaleCordon(c *inventory.Cluster, n corev1.Node) bool {
 		return !f.Has(Shutdown)
 	case MaintenanceCordon:
 		_, out := f.AbsenceOf(n.Name)
-		recorded := slices.ContainsFunc(f.Maintenance.Hosts, func(a Absence) bool { return a.Host == n.Name })
+		recorded := slices.ContainsFunc(f.Maintenance.Hosts, func(a state.Absence) bool { return a.Host == n.Name })
 		return listed && !out || !recorded && f.Maintenance.Serial > 0 // the record also has hosts that this inventory lacks
 	default:
 		states, ours := turnCordons[by]

@@ -10,7 +10,6 @@ import (
 	"github.com/ha-install/ha-install/provision/base/advice"
 	"github.com/ha-install/ha-install/provision/base/failure"
 	"github.com/ha-install/ha-install/provision/kube/pki"
-	"github.com/ha-install/ha-install/provision/machine/layout"
 	"github.com/ha-install/ha-install/provision/run/applied"
 	"github.com/ha-install/ha-install/provision/run/state"
 )
@@ -37,10 +36,10 @@ type Found struct {
 	HaveApplied []string // the masters that have it
 	Superseded  *applied.Superseded
 	// Maintenance is the most recent record, and Absences are those of its entries that hold for this inventory.
-	Maintenance Maintenance
-	Absences    []Absence
+	Maintenance state.Maintenance
+	Absences    []state.Absence
 	// LastShutdown is the most recent one, whether it was started or not.
-	LastShutdown ShutdownRecord
+	LastShutdown state.Shutdown
 	// StrayHolds are the hosts whose daemons are held although no record says so.
 	StrayHolds []string
 	// StrayMaintenance are the masters that are stopped for a maintenance which the record lacks, as after a return to an older disk.
@@ -77,7 +76,7 @@ func newFinder(c *inventory.Cluster, r Reading) *finder {
 	f := &finder{Reading: r, c: c, Found: Found{Records: map[string][]byte{}}}
 	for _, ih := range c.ControlPlanes() {
 		if h, answers := r.Hosts[ih.Name]; h.Marker.Established && h.Marker.Cluster == c.Metadata.Name {
-			f.masters, f.Applied = append(f.masters, master{ih, h}), f.Applied.Later(h.applied)
+			f.masters, f.Applied = append(f.masters, master{ih, h}), state.AppliedRecord.Later(f.Applied, h.applied)
 		} else if answers {
 			f.Bare = append(f.Bare, ih.Name)
 		}
@@ -142,6 +141,18 @@ func (f *finder) values(of func(Host) string) (all []string) {
 	return slices.Compact(all)
 }
 
+// latest returns the one of the masters' copies of a record that counts, and its bytes. Both are nil without one.
+func latest[T any](f *finder, record state.Record[T]) (value *T, content []byte) {
+	for _, m := range f.masters {
+		stored := m.is.files[record.Path]
+		own, _ := record.Decode(stored) // the verb that needs the record reports its damage
+		if record.Later(value, own) != value {
+			value, content = own, stored
+		}
+	}
+	return value, content
+}
+
 func (f *finder) release() {
 	if r := f.Applied; r != nil && r.Needs > applied.Level {
 		f.add(NewerRelease, advice.New("ha-install version"), failure.ConflictError{
@@ -185,14 +196,14 @@ func (f *finder) currentRotation() (current *pki.Rotation, record []byte) {
 	var missed *master
 	for _, m := range f.masters {
 		r := m.is.rotation
-		if r == nil || current != nil && current.Finishing {
+		if r == nil || state.RotationRecord.Later(current, r) != r {
 			continue
 		}
 		next := r.Next.Fingerprint()
 		replaced := f.where(func(h Host) bool { return slices.Contains(strings.Fields(h.Marker.FormerCAs), next) })
 		finished := f.where(func(h Host) bool { return !r.Finishing && h.Marker.CASHA256 == next })
 		if len(replaced)+len(finished) == 0 {
-			current, record = r, m.is.files[layout.RotationFile]
+			current, record = r, m.is.files[state.RotationRecord.Path]
 		} else if len(replaced) == 0 {
 			missed = &m
 		}
@@ -202,12 +213,12 @@ func (f *finder) currentRotation() (current *pki.Rotation, record []byte) {
 	}
 	finishing := *missed.is.rotation
 	finishing.Finishing = true
-	return &finishing, missed.is.files[layout.RotationFile]
+	return &finishing, missed.is.files[state.RotationRecord.Path]
 }
 
 func (f *finder) rotation() {
 	if r, record := f.currentRotation(); r != nil {
-		f.Rotation, f.Records[layout.RotationFile] = r, record
+		f.Rotation, f.Records[state.RotationRecord.Path] = r, record
 	}
 	const begin, finish = "ha-install certs rotate-ca INVENTORY", "ha-install certs rotate-ca --finish INVENTORY"
 	refusal := failure.ConflictError{
@@ -216,7 +227,7 @@ func (f *finder) rotation() {
 	}
 	switch {
 	case f.Rotation == nil:
-		if len(f.where(func(h Host) bool { return h.rotation == nil && h.files[layout.RotationFile] != nil })) > 0 {
+		if len(f.where(func(h Host) bool { return h.rotation == nil && h.files[state.RotationRecord.Path] != nil })) > 0 {
 			f.add(CARotation, advice.New(finish), refusal) // which says that the record is damaged
 		}
 	case f.Rotation.Finishing:

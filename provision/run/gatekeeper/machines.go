@@ -1,7 +1,6 @@
 package gatekeeper
 
 import (
-	"encoding/json"
 	"errors"
 	"fmt"
 	"net/netip"
@@ -13,13 +12,7 @@ import (
 	"github.com/ha-install/ha-install/provision/base/failure"
 	"github.com/ha-install/ha-install/provision/machine/layout"
 	"github.com/ha-install/ha-install/provision/run/applied"
-)
-
-// The masters' records of work on the machines themselves.
-const (
-	MaintenanceFile   = layout.StateDir + "/owed/maintenance.json"
-	ShutdownFile      = layout.StateDir + "/owed/shutdown.json"
-	AddressChangeFile = layout.StateDir + "/owed/addresses.json"
+	"github.com/ha-install/ha-install/provision/run/state"
 )
 
 // OutOfServiceFile is on a host while it is out of service. It goes when the host is cleaned or reinstalled.
@@ -34,65 +27,23 @@ const (
 	AddressesCommand = "ha-install migrate addresses INVENTORY"
 )
 
-// Maintenance lists the hosts that are out of service. The file stays when the list is empty, so that its
-// serial outvotes a master that was away.
-type Maintenance struct {
-	Serial int       `json:"serial"`
-	Hosts  []Absence `json:"hosts"`
-}
-
-// Absence says who has taken a host out of service.
-type Absence struct {
-	Host   string    `json:"host"`
-	By     string    `json:"by"`
-	At     time.Time `json:"at"`
-	Reason string    `json:"reason,omitempty"`
-	// Runs is set if the host answers and is not stopped: one of the two commands was interrupted.
-	Runs bool `json:"-"`
-}
-
-func (a Absence) String() string {
-	text := fmt.Sprintf("%s was taken out of service at %s by %s", a.Host, a.At.UTC().Format(time.DateTime+"Z"), a.By)
-	if a.Reason != "" {
-		text += fmt.Sprintf(" (%q)", a.Reason)
-	}
-	if a.Runs {
-		text += ", but it is NOT stopped"
-	}
-	return text
-}
-
-// Command returns the host to service.
-func (a Absence) Command() advice.Command {
-	return advice.New("ha-install maintenance end INVENTORY %s", a.Host)
-}
-
-// DecodeMaintenance returns the zero value for a missing or damaged file.
-func DecodeMaintenance(content []byte) (m Maintenance) {
-	if json.Unmarshal(content, &m) != nil {
-		return Maintenance{}
-	}
-	return m
-}
-
 // AbsenceOf returns the entry of a host that is out of service.
-func (f Found) AbsenceOf(name string) (Absence, bool) {
+func (f Found) AbsenceOf(name string) (state.Absence, bool) {
 	for _, a := range f.Absences {
 		if a.Host == name {
 			return a, true
 		}
 	}
-	return Absence{}, false
+	return state.Absence{}, false
 }
 
 // maintenance believes a host that answers more than the record.
 func (f *finder) maintenance() {
-	var content []byte
-	for _, m := range f.masters {
-		if own := DecodeMaintenance(m.is.files[MaintenanceFile]); own.Serial > f.Maintenance.Serial {
-			f.Maintenance, content = own, m.is.files[MaintenanceFile]
-		}
+	record, content := latest(f, state.MaintenanceRecord)
+	if record == nil {
+		return
 	}
+	f.Maintenance = *record
 	for _, a := range f.Maintenance.Hosts {
 		ih, listed := f.c.HostByName(a.Host)
 		h, answers := f.Hosts[a.Host]
@@ -104,7 +55,7 @@ func (f *finder) maintenance() {
 		if ih.Role == inventory.RoleControlPlane {
 			s, why = MasterOut, "this command needs that master, or would take a second one down"
 		}
-		f.Absences, f.Records[MaintenanceFile] = append(f.Absences, a), content
+		f.Absences, f.Records[state.MaintenanceRecord.Path] = append(f.Absences, a), content
 		f.add(s, a.Command(), failure.ConflictError{What: a.String(), Why: why, Run: a.Command().String()})
 	}
 }
@@ -124,7 +75,7 @@ func (f *finder) addresses() {
 			moved = append(moved, fmt.Sprintf("%s is set up for %s, and the inventory says %s", m.Name, is, m.IP()))
 		}
 	}
-	if len(f.where(func(h Host) bool { return h.files[AddressChangeFile] != nil })) > 0 {
+	if len(f.where(func(h Host) bool { return h.files[state.AddressRecord.Path] != nil })) > 0 {
 		f.add(AddressChange, advice.New(AddressesCommand), failure.ConflictError{
 			What: "a change of the hosts' addresses was interrupted", Why: "hosts may be stopped, or know each other at different addresses",
 			Run: AddressesCommand + ", with the new addresses",

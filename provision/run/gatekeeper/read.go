@@ -1,10 +1,9 @@
 package gatekeeper
 
 import (
+	"cmp"
 	"context"
-	"encoding/json"
 	"errors"
-	"fmt"
 	"io/fs"
 	"net/url"
 	"regexp"
@@ -32,9 +31,6 @@ import (
 	"github.com/ha-install/ha-install/templates/cilium"
 )
 
-// RebootFile is on the masters while a reboot of several hosts is unfinished.
-const RebootFile = layout.StateDir + "/owed/reboot.json"
-
 // AddingIPv6 is the annotation that kubeadm-config has from when it names both families until all pods have them.
 const AddingIPv6 = "ha-install.io/adding-ipv6"
 
@@ -47,8 +43,9 @@ const controllerManagerManifest = kubehost.ManifestDir + "/kube-controller-manag
 var (
 	balancerFiles = []string{templates.KeepalivedPath, templates.HAProxyConfigPath}
 	masterFiles   = append([]string{
-		layout.MarkerFile, layout.RestoreFile, layout.EndpointChangeFile, layout.RotationFile, RebootFile, applied.File,
-		MaintenanceFile, ShutdownFile, StartedFile, AddressChangeFile,
+		layout.MarkerFile, state.RestoreRecord.Path, state.EndpointRecord.Path, state.RotationRecord.Path,
+		state.RebootRecord.Path, applied.File, state.MaintenanceRecord.Path, state.ShutdownRecord.Path,
+		state.StartRecord.Path, state.AddressRecord.Path,
 		kubehost.AdminConf, layout.APIServerManifest, controllerManagerManifest, templates.EncryptionConfigPath, keyring.PublicPath,
 	}, balancerFiles...)
 	flannelFile, ciliumFile = netplugin.Flannel{}.Traits().ConfigFile, netplugin.Cilium{}.Traits().ConfigFile
@@ -60,7 +57,6 @@ type Host struct {
 	Note     *state.RestoreNote
 	NoNode   bool  // its kubelet lacks the files of a join
 	damaged  error // the marker or the note does not parse
-	endpoint *state.EndpointChange
 	rotation *pki.Rotation
 	applied  *applied.Record
 	files    disk
@@ -105,15 +101,12 @@ func (h *Host) decode(ctx context.Context) {
 	if h.Marker, err = state.ReadMarker(ctx, h.files); !errors.Is(err, fs.ErrNotExist) {
 		h.damaged = err
 	}
-	if note, there := h.files[layout.RestoreFile]; there {
-		if err := json.Unmarshal(note, &h.Note); err != nil {
-			h.Note, h.damaged = nil, fmt.Errorf("%s: %w", layout.RestoreFile, err)
-		}
+	if h.Note, err = state.RestoreRecord.Read(ctx, h.files); err != nil {
+		h.damaged = err
 	}
 	// The verbs that need these records report their damage.
-	h.endpoint, _ = state.ReadEndpointChange(ctx, h.files)
-	h.rotation, _ = state.ReadRotation(ctx, h.files)
-	h.applied = applied.Decode(h.files[applied.File])
+	h.rotation, _ = state.RotationRecord.Read(ctx, h.files)
+	h.applied, _ = state.AppliedRecord.Read(ctx, h.files)
 }
 
 // Preconditions is what a run learns from a master before it takes the lock. It can be compared with ==.
@@ -124,9 +117,9 @@ type Preconditions struct {
 
 // ReadPreconditions counts a file that cannot be read as missing. The gatekeeper's own reading reports it.
 func ReadPreconditions(ctx context.Context, h state.FileReader) Preconditions {
-	maintenance, _ := h.ReadFile(ctx, MaintenanceFile)
-	endpoint, _ := h.ReadFile(ctx, layout.EndpointChangeFile)
-	return Preconditions{DecodeMaintenance(maintenance).Serial, string(endpoint)}
+	maintenance, _ := state.MaintenanceRecord.Read(ctx, h)
+	endpoint, _ := h.ReadFile(ctx, state.EndpointRecord.Path)
+	return Preconditions{cmp.Or(maintenance, &state.Maintenance{}).Serial, string(endpoint)}
 }
 
 // Preconditions returns what ReadPreconditions would have returned at the time of this reading.
@@ -197,14 +190,6 @@ func (h Host) backends(c *inventory.Cluster) map[string]string {
 	return all
 }
 
-// rebooted returns the hosts that an unfinished reboot was given.
-func (h Host) rebooted() (names []string, unfinished bool) {
-	content, unfinished := h.files[RebootFile]
-	var record struct{ Named []string }
-	_ = json.Unmarshal(content, &record) // reboot reports a damaged one
-	return slices.Sorted(slices.Values(record.Named)), unfinished
-}
-
 // API is what only an API server knows.
 type API struct {
 	Running    netplugin.Running
@@ -245,7 +230,8 @@ func ReadAPI(ctx context.Context, client *kube.Client) (*API, error) {
 // Archived returns a master's records for a backup's sealed archive, which earlier releases pass over. A
 // backup must not fail for one of them.
 func Archived(ctx context.Context, h state.FileReader) []templates.File {
-	files := parallel.Map([]string{layout.RotationFile, layout.EndpointChangeFile, applied.File}, func(path string) templates.File {
+	paths := []string{state.RotationRecord.Path, state.EndpointRecord.Path, applied.File}
+	files := parallel.Map(paths, func(path string) templates.File {
 		content, _ := h.ReadFile(ctx, path)
 		return templates.File{Path: path, Mode: 0o600, Secret: true, Content: content}
 	})

@@ -105,11 +105,10 @@ func (f *finder) upgrade() {
 }
 
 // change returns the masters' most recent record of a change of the endpoint, or nil.
-func (f *finder) change() (e *state.EndpointChange) {
-	for _, m := range f.masters {
-		if e = e.Later(m.is.endpoint); e != nil && e == m.is.endpoint {
-			f.Records[layout.EndpointChangeFile] = m.is.files[layout.EndpointChangeFile]
-		}
+func (f *finder) change() *state.EndpointChange {
+	e, content := latest(f, state.EndpointRecord)
+	if e != nil {
+		f.Records[state.EndpointRecord.Path] = content
 	}
 	return e
 }
@@ -180,20 +179,18 @@ func InterruptedIPv6() *failure.ConflictError {
 }
 
 func (f *finder) reboot() {
-	for _, m := range f.masters {
-		named, unfinished := m.is.rebooted()
-		if !unfinished {
-			continue
-		}
-		command := advice.Reboot()
-		named = slices.DeleteFunc(named, func(name string) bool { _, listed := f.c.HostByName(name); return !listed })
-		if n := len(named); n > 0 && n < len(f.c.Nodes())+len(inventory.DedicatedBalancers(f.c.Balancers())) {
-			command = advice.Reboot(named...)
-		}
-		f.Records[RebootFile] = m.is.files[RebootFile]
-		f.add(Reboot, command, failure.ConflictError{What: "a reboot has not finished, and may have left a node cordoned", Run: command.String()})
+	record, content := latest(f, state.RebootRecord)
+	if record == nil {
 		return
 	}
+	command := advice.Reboot()
+	named := slices.DeleteFunc(record.Named, func(name string) bool { _, listed := f.c.HostByName(name); return !listed })
+	slices.Sort(named)
+	if n := len(named); n > 0 && n < len(f.c.Nodes())+len(inventory.DedicatedBalancers(f.c.Balancers())) {
+		command = advice.Reboot(named...)
+	}
+	f.Records[state.RebootRecord.Path] = content
+	f.add(Reboot, command, failure.ConflictError{What: "a reboot has not finished, and may have left a node cordoned", Run: command.String()})
 }
 
 // keys need no record: the files hold several keys until a rotation has finished.

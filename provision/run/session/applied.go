@@ -2,28 +2,18 @@ package session
 
 import (
 	"context"
-	"encoding/json"
 	"slices"
 	"time"
 
 	"github.com/ha-install/ha-install/inventory"
-	"github.com/ha-install/ha-install/provision/machine/system"
-	"github.com/ha-install/ha-install/provision/remote/host"
 	"github.com/ha-install/ha-install/provision/run/applied"
 	"github.com/ha-install/ha-install/provision/run/state"
 )
 
 // LastApplied returns the newest of the masters' records of the applied inventory, or nil if none that
 // answers has one. The error names those that do not answer.
-func (s *Session) LastApplied(ctx context.Context) (latest *applied.Record, _ error) {
-	all, err := Gather(ctx, s, s.Cluster.ControlPlanes(), func(ctx context.Context, _ inventory.Host, h host.Host) (*applied.Record, error) {
-		content, err := system.ReadOptional(ctx, h, applied.File)
-		return applied.Decode(content), err
-	})
-	for _, own := range all {
-		latest = latest.Later(own)
-	}
-	return latest, err
+func (s *Session) LastApplied(ctx context.Context) (*applied.Record, error) {
+	return ReadLatest(ctx, s, s.Cluster.ControlPlanes(), state.AppliedRecord)
 }
 
 // inventoryAfter returns the inventory that a verb has left the cluster with, or nil if the verb keeps no
@@ -59,23 +49,8 @@ func (w Workflow) remember(ctx context.Context, s *Session, given applied.Docume
 	}
 	run := applied.Run{At: time.Now().UTC().Truncate(time.Second), By: s.Operation.Operator, Command: s.lockIdentity("", w.Verb, 0).Command}
 	record := a.Applied.Then(now, run, s.Operation.Version)
-	content, err := json.Marshal(record)
-	if err != nil {
-		return err
-	}
 	due := slices.DeleteFunc(s.Connected(s.Cluster.ControlPlanes()), func(ih inventory.Host) bool {
 		return record == a.Applied && slices.Contains(a.HaveApplied, ih.Name) || slices.Contains(inventory.HostNames(without), ih.Name)
 	})
-	return s.storeOn(ctx, due, host.File{Path: applied.File, Mode: 0o600, Content: content})
-}
-
-// storeOn gives a record to those of the masters that have joined.
-func (s *Session) storeOn(ctx context.Context, masters []inventory.Host, record host.File) error {
-	return s.Each(ctx, masters, func(ctx context.Context, _ inventory.Host, h host.Host) error {
-		if m, err := state.ReadMarker(ctx, h); err != nil || m.Cluster != s.Cluster.Metadata.Name || !m.Established {
-			return nil
-		}
-		_, err := h.Upload(ctx, record)
-		return err
-	})
+	return storeOn(ctx, s, due, state.AppliedRecord, *record)
 }

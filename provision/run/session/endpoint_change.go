@@ -4,7 +4,6 @@ import (
 	"context"
 
 	"github.com/ha-install/ha-install/inventory"
-	"github.com/ha-install/ha-install/provision/remote/host"
 	"github.com/ha-install/ha-install/provision/run/gatekeeper"
 	"github.com/ha-install/ha-install/provision/run/state"
 )
@@ -12,13 +11,7 @@ import (
 // readEndpointChange precedes every workflow. Whatever that renders from the inventory then keeps
 // the old endpoint working.
 func (s *Session) readEndpointChange(ctx context.Context) error {
-	all, err := Gather(ctx, s, s.Connected(s.Cluster.ControlPlanes()), func(ctx context.Context, _ inventory.Host, h host.Host) (*state.EndpointChange, error) {
-		return state.ReadEndpointChange(ctx, h)
-	})
-	var latest *state.EndpointChange
-	for _, own := range all {
-		latest = latest.Later(own)
-	}
+	latest, err := ReadLatest(ctx, s, s.Connected(s.Cluster.ControlPlanes()), state.EndpointRecord)
 	if err == nil && (latest != nil || s.endpointChange != nil) {
 		s.SetEndpointChange(latest)
 	}

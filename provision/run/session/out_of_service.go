@@ -2,13 +2,13 @@ package session
 
 import (
 	"context"
-	"encoding/json"
 	"maps"
 	"slices"
 
 	"github.com/ha-install/ha-install/inventory"
 	"github.com/ha-install/ha-install/provision/remote/host"
 	"github.com/ha-install/ha-install/provision/run/gatekeeper"
+	"github.com/ha-install/ha-install/provision/run/state"
 )
 
 // sparedError is why a host of any role is left out on purpose. Like ErrLeftOutByName, it does not fail the run.
@@ -36,13 +36,13 @@ func (s *Session) absentMasters() []inventory.Host {
 // hasAbsences spares most runs a second reading of all hosts.
 func (s *Session) hasAbsences(ctx context.Context) bool {
 	with, _ := s.Where(ctx, s.Connected(s.Cluster.ControlPlanes()), func(ctx context.Context, _ inventory.Host, h host.Host) (bool, error) { // a missing file means no
-		content, err := h.ReadFile(ctx, gatekeeper.MaintenanceFile)
-		return len(gatekeeper.DecodeMaintenance(content).Hosts) > 0, err
+		own, err := state.MaintenanceRecord.Read(ctx, h)
+		return own != nil && len(own.Hosts) > 0, err
 	})
 	return len(with) > 0
 }
 
-func (w Workflow) includes(ih inventory.Host, a gatekeeper.Absence) bool {
+func (w Workflow) includes(ih inventory.Host, a state.Absence) bool {
 	return w.Includes != nil && w.Includes(ih) || w.IncludesRunning && a.Runs && ih.Role == inventory.RoleControlPlane
 }
 
@@ -86,15 +86,11 @@ func (j Job) requireMasters(s *Session) error {
 }
 
 // RecordAbsences changes the list of hosts that are out of service, on the masters that answer.
-func (s *Session) RecordAbsences(ctx context.Context, drop []string, add ...gatekeeper.Absence) error {
+func (s *Session) RecordAbsences(ctx context.Context, drop []string, add ...state.Absence) error {
 	record := &s.admission.Maintenance
 	record.Serial++
-	record.Hosts = append(slices.DeleteFunc(slices.Clone(record.Hosts), func(a gatekeeper.Absence) bool { return slices.Contains(drop, a.Host) }), add...)
-	content, err := json.Marshal(record)
-	if err != nil {
-		return err
-	}
-	return s.storeOn(ctx, s.Connected(s.Cluster.ControlPlanes()), host.File{Path: gatekeeper.MaintenanceFile, Mode: 0o600, Content: content})
+	record.Hosts = append(slices.DeleteFunc(slices.Clone(record.Hosts), func(a state.Absence) bool { return slices.Contains(drop, a.Host) }), add...)
+	return storeOn(ctx, s, s.Connected(s.Cluster.ControlPlanes()), state.MaintenanceRecord, *record)
 }
 
 // forgetAbsences drops the hosts that a verb has removed or set up again. Their next failure would

@@ -8,10 +8,9 @@ import (
 
 	"github.com/ha-install/ha-install/inventory"
 	"github.com/ha-install/ha-install/provision/base/phase"
-	"github.com/ha-install/ha-install/provision/machine/layout"
 	"github.com/ha-install/ha-install/provision/remote/look"
 	"github.com/ha-install/ha-install/provision/run/applied"
-	"github.com/ha-install/ha-install/provision/run/gatekeeper"
+	"github.com/ha-install/ha-install/provision/run/state"
 )
 
 // Workflow is a verb that changes a cluster. Run and Plan open the same job and walk
@@ -138,7 +137,7 @@ func (w Workflow) open(ctx context.Context, s *Session, tell func(string)) (job 
 	given := s.Only(func(inventory.Host) bool { return true })
 	early := phase.Reusing(phase.WithReadings(ctx))
 	s.look(early, s.Cluster.ControlPlanes(), func(_ inventory.Host, q *look.Questions) {
-		q.Files = []string{applied.File, gatekeeper.MaintenanceFile, layout.EndpointChangeFile}
+		q.Files = []string{applied.File, state.MaintenanceRecord.Path, state.EndpointRecord.Path}
 	})
 	reading.Go(func() { last, _ = given.LastApplied(early) }) // the masters that answer stand in
 	s.beforeLock = beforeLock{masters: given.readPreconditions(early)}

@@ -1,15 +1,11 @@
 package state
 
 import (
-	"context"
-	"encoding/json"
 	"fmt"
 	"slices"
 
 	"github.com/ha-install/ha-install/inventory"
 	"github.com/ha-install/ha-install/provision/base/advice"
-	"github.com/ha-install/ha-install/provision/machine/layout"
-	"github.com/ha-install/ha-install/provision/machine/system"
 )
 
 // EndpointStage says how far a change of the endpoint has come.
@@ -33,14 +29,6 @@ type EndpointChange struct {
 	Reversals int `json:"reversals,omitempty"`
 }
 
-// Later returns the more recent of two masters' records. Either may be nil.
-func (e *EndpointChange) Later(other *EndpointChange) *EndpointChange {
-	if e == nil || other != nil && other.progress() > e.progress() {
-		return other
-	}
-	return e
-}
-
 func (e *EndpointChange) progress() int {
 	return e.Reversals*len(endpointStages) + slices.Index(endpointStages, e.Stage)
 }
@@ -50,18 +38,10 @@ func (e *EndpointChange) NextCommand() string {
 	return advice.MigrateEndpoint(e.Stage != EndpointMoving).String()
 }
 
-// ReadEndpointChange returns a master's record, or nil if it has none.
-func ReadEndpointChange(ctx context.Context, h FileReader) (*EndpointChange, error) {
-	data, err := system.ReadOptional(ctx, h, layout.EndpointChangeFile)
-	if data == nil {
-		return nil, err
+func decodeEndpointChange(content []byte) (*EndpointChange, error) {
+	e, err := strictJSON[EndpointChange](content)
+	if err == nil && !slices.Contains(endpointStages, e.Stage) {
+		return nil, fmt.Errorf("unknown stage %q", e.Stage)
 	}
-	e := &EndpointChange{}
-	if err = json.Unmarshal(data, e); err == nil && !slices.Contains(endpointStages, e.Stage) {
-		err = fmt.Errorf("unknown stage %q", e.Stage)
-	}
-	if err != nil {
-		return nil, fmt.Errorf("%s is damaged: %w\nrun: copy that file from another master", layout.EndpointChangeFile, err)
-	}
-	return e, nil
+	return e, err
 }

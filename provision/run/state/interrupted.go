@@ -12,7 +12,6 @@ import (
 
 	"github.com/ha-install/ha-install/inventory"
 	"github.com/ha-install/ha-install/provision/base/failure"
-	"github.com/ha-install/ha-install/provision/machine/layout"
 )
 
 // DropSuperseded drops the notes of abandoned restores, and of interrupted ones that a later
@@ -65,9 +64,7 @@ func UnfinishedRestore(seen map[string]Master) (newest *RestoreNote, on []string
 		if n == nil || n.Done {
 			continue
 		}
-		if on = append(on, name); newest == nil || n.Began.After(newest.Began) {
-			newest = n
-		}
+		newest, on = RestoreRecord.Later(newest, n), append(on, name)
 	}
 	return newest, on
 }
@@ -108,7 +105,7 @@ func RejectAbandonedRestore(c *inventory.Cluster, seen map[string]Master) error 
 	on := strings.Join(left, ", ")
 	return &failure.ConflictError{
 		What: "a restore was started on " + on + " and abandoned: its data does not belong to the cluster of " + strings.Join(by, ", "),
-		Why:  fmt.Sprintf("%s started it at %s from %s, according to %s there. Resuming it would undo that cluster", first.By, first.Began.UTC().Format(time.DateTime+"Z"), first.From, layout.RestoreFile),
+		Why:  fmt.Sprintf("%s started it at %s from %s, according to %s there. Resuming it would undo that cluster", first.By, first.Began.UTC().Format(time.DateTime+"Z"), first.From, RestoreRecord.Path),
 		Run: "remove " + on + " from the inventory, then the same command again. To use it as a master later: reinstall it, or run ha-install reset OTHER_INVENTORY with a file that lists " + on +
 			" alone and sets loadBalancer.mode to masters (reset moves data and keys aside); then add it back and run ha-install apply INVENTORY",
 	}

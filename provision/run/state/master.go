@@ -188,7 +188,7 @@ func ReadMaster(ctx context.Context, ih inventory.Host, h host.Reader, adopted b
 	if m.Marker, err = ReadMarker(ctx, h); err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return m, err
 	}
-	if m.Note, err = ReadRestoreNote(ctx, h); err != nil {
+	if m.Note, err = RestoreRecord.Read(ctx, h); err != nil {
 		return m, err
 	}
 	files := requiredMasterFiles()

@@ -1,8 +1,6 @@
 package state
 
 import (
-	"context"
-	"encoding/json"
 	"fmt"
 	"slices"
 	"strings"
@@ -15,8 +13,6 @@ import (
 	"github.com/ha-install/ha-install/provision/base/units"
 	"github.com/ha-install/ha-install/provision/etcd/quorum"
 	"github.com/ha-install/ha-install/provision/machine/layout"
-	"github.com/ha-install/ha-install/provision/machine/system"
-	"github.com/ha-install/ha-install/provision/remote/host"
 )
 
 // RestoreNote records on a master that etcd is being rebuilt from a snapshot. It is
@@ -70,24 +66,6 @@ type Loss struct {
 	Revisions int64 `json:"revisions"`
 }
 
-// ReadRestoreNote reads a master's restore note. It returns nil, nil if there is none.
-func ReadRestoreNote(ctx context.Context, h host.Reader) (*RestoreNote, error) {
-	data, err := system.ReadOptional(ctx, h, layout.RestoreFile)
-	if data == nil {
-		return nil, err
-	}
-	var n RestoreNote
-	if err := json.Unmarshal(data, &n); err != nil {
-		return nil, fmt.Errorf("%s: %w", layout.RestoreFile, err)
-	}
-	return &n, nil
-}
-
-// WriteRestoreNote replaces a master's restore note.
-func WriteRestoreNote(ctx context.Context, h host.Host, n RestoreNote) error {
-	return system.WriteJSON(ctx, h, layout.RestoreFile, 0o600, n)
-}
-
 // Includes reports whether a master takes part in this restore.
 func (n RestoreNote) Includes(ih inventory.Host) bool {
 	return slices.Contains(strings.Split(n.Cluster, ","), ih.Name+"="+layout.PeerURL(ih))
@@ -118,7 +96,7 @@ func UnfinishedRestoreError(n RestoreNote, on string) error {
 	}
 	return &failure.ConflictError{
 		What: fmt.Sprintf("a %s of the cluster was interrupted", n.Verb),
-		Why:  fmt.Sprintf("%s started it at %s, according to %s on %s. %s", n.By, n.Began.UTC().Format(time.DateTime+"Z"), layout.RestoreFile, on, why),
+		Why:  fmt.Sprintf("%s started it at %s, according to %s on %s. %s", n.By, n.Began.UTC().Format(time.DateTime+"Z"), RestoreRecord.Path, on, why),
 		Run:  n.ResumeCommand(),
 	}
 }

@@ -40,10 +40,10 @@ func (r *Rebuild) RecordStart(ih inventory.Host) phase.Phase {
 			return n != nil && n.Token == r.Note.Token, nil
 		},
 		Do: func(ctx context.Context) error {
-			return state.WriteRestoreNote(ctx, r.On(ih.Name), r.Note)
+			return state.RestoreRecord.Write(ctx, r.On(ih.Name), r.Note)
 		},
 		Explain: phase.Explains(phase.Change{
-			Kind: phase.ChangeFile, Name: layout.RestoreFile, Mode: "0600",
+			Kind: phase.ChangeFile, Name: state.RestoreRecord.Path, Mode: "0600",
 			Text: "no other operation may run until the restore is done",
 		}),
 	}
@@ -95,10 +95,10 @@ func (r *Rebuild) Finish(ih inventory.Host) phase.Phase {
 			}
 			done := r.Note
 			done.Done = true
-			return state.WriteRestoreNote(ctx, h, done)
+			return state.RestoreRecord.Write(ctx, h, done)
 		},
 		Explain: phase.Explains(phase.Change{
-			Kind: phase.ChangeFile, Name: layout.RestoreFile, Mode: "0600",
+			Kind: phase.ChangeFile, Name: state.RestoreRecord.Path, Mode: "0600",
 			Text: "the restore is done",
 		}, phase.Change{Kind: phase.ChangeClean, Name: layout.RestoreDir}),
 	}

@@ -12,6 +12,7 @@ import (
 	"github.com/ha-install/ha-install/provision/machine/layout"
 	"github.com/ha-install/ha-install/provision/machine/system"
 	"github.com/ha-install/ha-install/provision/remote/host"
+	"github.com/ha-install/ha-install/provision/run/state"
 	"github.com/ha-install/ha-install/templates"
 )
 
@@ -62,7 +63,7 @@ func Unmark(k *Kit, ih inventory.Host) phase.Phase {
 		Name: "disown", Host: ih.Name,
 		Do: system.Running(k.On(ih.Name),
 			"rm", "-rf", layout.MarkerFile, layout.StateDir+"/kubeadm",
-			layout.StateDir+"/manifests", layout.StateDir+"/owed", layout.RestoreFile,
+			layout.StateDir+"/manifests", layout.StateDir+"/owed", state.RestoreRecord.Path,
 			layout.RestoreDir,
 		),
 	}

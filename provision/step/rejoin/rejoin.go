@@ -13,9 +13,9 @@ import (
 	"github.com/ha-install/ha-install/provision/machine/hostfiles"
 	"github.com/ha-install/ha-install/provision/machine/keyring"
 	"github.com/ha-install/ha-install/provision/machine/kubehost"
-	"github.com/ha-install/ha-install/provision/machine/system"
 	"github.com/ha-install/ha-install/provision/remote/host"
 	"github.com/ha-install/ha-install/provision/run/session"
+	"github.com/ha-install/ha-install/provision/run/state"
 	"github.com/ha-install/ha-install/provision/step/controlplane"
 	"github.com/ha-install/ha-install/provision/step/node"
 )
@@ -92,17 +92,17 @@ func OutsideWorkers(ctx context.Context, s *session.Session) (names []string) {
 }
 
 // Record gives every master a record of unfinished work.
-func Record[T any](ctx context.Context, s *session.Session, path string, record T) error {
+func Record[T any](ctx context.Context, s *session.Session, record state.Record[T], value T) error {
 	return s.Each(ctx, s.Cluster.ControlPlanes(), func(ctx context.Context, _ inventory.Host, h host.Host) error {
-		return system.WriteJSON(ctx, h, path, 0o600, record)
+		return record.Write(ctx, h, value)
 	})
 }
 
 // Forget returns the Do that removes such a record.
-func Forget(s *session.Session, path string) func(context.Context) error {
+func Forget[T any](s *session.Session, record state.Record[T]) func(context.Context) error {
 	return func(ctx context.Context) error {
 		return s.Each(ctx, s.Cluster.ControlPlanes(), func(ctx context.Context, _ inventory.Host, h host.Host) error {
-			return system.RunAll(ctx, h, []string{"rm", "-f", path})
+			return record.Remove(ctx, h)
 		})
 	}
 }

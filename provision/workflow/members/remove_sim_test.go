@@ -14,6 +14,7 @@ import (
 	"github.com/ha-install/ha-install/provision/machine/kubehost"
 	"github.com/ha-install/ha-install/provision/machine/layout"
 	"github.com/ha-install/ha-install/provision/run/session"
+	"github.com/ha-install/ha-install/provision/run/state"
 	"github.com/ha-install/ha-install/provision/workflow/members"
 	"github.com/ha-install/ha-install/provision/workflow/restore"
 	"github.com/ha-install/ha-install/templates"
@@ -273,7 +274,7 @@ func TestRemoveDeletesTheRestoreNote(t *testing.T) {
 		if _, err := scenario.RemoveHost(t.Context(), w, scenario.WithoutCA(c), members.RemoveOptions{Host: "cp-3", Force: true}, nil); err != nil {
 			t.Fatal(err)
 		}
-		if note, left := w.Host("cp-3").Files[layout.RestoreFile]; left {
+		if note, left := w.Host("cp-3").Files[state.RestoreRecord.Path]; left {
 			t.Errorf("cp-3 was removed, and still has %s", note.Content)
 		}
 	})

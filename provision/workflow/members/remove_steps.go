@@ -200,7 +200,7 @@ func (r *removal) markRemoved() phase.Phase {
 		Done: func(context.Context) (bool, error) { return !r.owned, nil },
 		Do: func(ctx context.Context) error {
 			h := r.current.On(r.Host)
-			if err := system.RunAll(ctx, h, []string{"rm", "-rf", layout.StateDir + "/kubeadm", layout.StateDir + "/manifests", layout.StateDir + "/owed", layout.RestoreFile, layout.RestoreDir}); err != nil {
+			if err := system.RunAll(ctx, h, []string{"rm", "-rf", layout.StateDir + "/kubeadm", layout.StateDir + "/manifests", layout.StateDir + "/owed", state.RestoreRecord.Path, layout.RestoreDir}); err != nil {
 				return err
 			}
 			note := state.Marker{Removed: fmt.Sprintf("from cluster %s, %s by %s", r.current.Cluster.Metadata.Name, time.Now().UTC().Format(time.RFC3339), r.current.Operation.Operator)}

@@ -14,6 +14,7 @@ import (
 	"github.com/ha-install/ha-install/provision/remote/host"
 	"github.com/ha-install/ha-install/provision/run/gatekeeper"
 	"github.com/ha-install/ha-install/provision/run/session"
+	"github.com/ha-install/ha-install/provision/run/state"
 	"github.com/ha-install/ha-install/provision/step/balancer"
 	"github.com/ha-install/ha-install/provision/step/controlplane"
 	"github.com/ha-install/ha-install/provision/step/cordon"
@@ -107,9 +108,9 @@ func (m *maintenance) requireSpare() error {
 	return nil
 }
 
-func (m *maintenance) absence() gatekeeper.Absence {
+func (m *maintenance) absence() state.Absence {
 	earlier, _ := m.Admission().AbsenceOf(m.Host.Name)
-	return gatekeeper.Absence{Host: m.Host.Name, By: m.Operation.Operator, At: time.Now().UTC().Truncate(time.Second), Reason: cmp.Or(m.Reason, earlier.Reason)}
+	return state.Absence{Host: m.Host.Name, By: m.Operation.Operator, At: time.Now().UTC().Truncate(time.Second), Reason: cmp.Or(m.Reason, earlier.Reason)}
 }
 
 // recordAbsence marks the host last: without its mark, the masters' entry does not count.
@@ -124,7 +125,7 @@ func (m *maintenance) recordAbsence() phase.Phase {
 			_, err := m.On(a.Host).Upload(ctx, host.File{Path: gatekeeper.OutOfServiceFile, Mode: 0o644, Content: []byte(a.String() + "\n")})
 			return err
 		},
-		Explain: explain(phase.ChangeFile, gatekeeper.MaintenanceFile, "notes who takes "+m.Host.Name+" out of service, when and why"),
+		Explain: explain(phase.ChangeFile, state.MaintenanceRecord.Path, "notes who takes "+m.Host.Name+" out of service, when and why"),
 	}
 }
 

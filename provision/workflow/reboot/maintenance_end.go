@@ -21,6 +21,7 @@ import (
 	"github.com/ha-install/ha-install/provision/remote/host"
 	"github.com/ha-install/ha-install/provision/run/gatekeeper"
 	"github.com/ha-install/ha-install/provision/run/session"
+	"github.com/ha-install/ha-install/provision/run/state"
 	"github.com/ha-install/ha-install/provision/step/balancer"
 	"github.com/ha-install/ha-install/provision/step/cordon"
 	"github.com/ha-install/ha-install/provision/step/hold"
@@ -271,7 +272,7 @@ func (r *comeback) end() phase.Stage {
 }
 
 func (r *comeback) forget() phase.Phase {
-	return phase.Phase{Name: "record", Do: r.forgetAbsence, Explain: explain(phase.ChangeFile, gatekeeper.MaintenanceFile, "no longer lists "+r.Host.Name)}
+	return phase.Phase{Name: "record", Do: r.forgetAbsence, Explain: explain(phase.ChangeFile, state.MaintenanceRecord.Path, "no longer lists "+r.Host.Name)}
 }
 
 // afterStart keeps a plan from asking an API that may come only with the host.

@@ -1,36 +1,23 @@
 package reboot
 
 import (
+	"cmp"
 	"context"
-	"encoding/json"
 	"fmt"
 	"slices"
 
 	"github.com/ha-install/ha-install/inventory"
 	"github.com/ha-install/ha-install/provision/base/phase"
 	"github.com/ha-install/ha-install/provision/remote/host"
-	"github.com/ha-install/ha-install/provision/run/gatekeeper"
 	"github.com/ha-install/ha-install/provision/run/session"
+	"github.com/ha-install/ha-install/provision/run/state"
 	"github.com/ha-install/ha-install/provision/step/balancer"
 	"github.com/ha-install/ha-install/provision/step/rejoin"
 )
 
-// RecordFile is on every master while a run is unfinished. Without it, the next run could not
-// tell which hosts have had their turn.
-const RecordFile = gatekeeper.RebootFile
-
 type record struct {
-	Named  []string `json:"named"` // the hosts of the command, sorted
-	Turns  []turn   `json:"turns"` // in order
-	stored bool
-}
-
-type turn struct {
-	Host     string `json:"host"`
-	Boot     string `json:"boot"` // the host's boot ID when the run began, or before its updates
-	Finished bool   `json:"finished,omitempty"`
-	Updated  bool   `json:"updated,omitempty"` // it was finished with --os-upgrade
-	Script   string `json:"script,omitempty"`  // the SHA-256 of the --script that has succeeded there
+	state.Reboot
+	stored bool // the masters have it already
 }
 
 // begin resumes the stored run if it has the same hosts. Otherwise it decides on new turns.
@@ -40,8 +27,10 @@ func (r *rollingReboot) begin(ctx context.Context) error {
 	hosts := slices.Concat(c.Workers(), c.ControlPlanes(), slices.DeleteFunc(c.Balancers(), isMaster))
 	hosts = slices.DeleteFunc(hosts, func(ih inventory.Host) bool { return len(r.Hosts) > 0 && !slices.Contains(r.Hosts, ih.Name) })
 	named := slices.Sorted(slices.Values(inventory.HostNames(hosts)))
-	stored, err := r.readRecord()
-	if i := slices.IndexFunc(stored.Turns, func(t turn) bool { return !t.Finished && r.LeftOut()[t.Host] == nil }); i >= 0 && err == nil {
+	stored, err := state.RebootRecord.Decode(r.Admission().Records[state.RebootRecord.Path])
+	stored = cmp.Or(stored, &state.Reboot{})
+	waits := func(t state.RebootTurn) bool { return !t.Finished && r.LeftOut()[t.Host] == nil }
+	if i := slices.IndexFunc(stored.Turns, waits); i >= 0 && err == nil {
 		err = r.awaitEarlierReboot(ctx, stored.Turns[i].Host)
 	}
 	if err != nil {
@@ -53,31 +42,31 @@ func (r *rollingReboot) begin(ctx context.Context) error {
 	states, err := session.Gather(ctx, r.Session, hosts, func(ctx context.Context, ih inventory.Host, _ host.Host) (bootState, error) {
 		return readBoot(ctx, r.On(ih.Name))
 	})
-	r.record = r.decideTurns(stored, named, inventory.HostNames(hosts), states)
+	r.record = r.decideTurns(*stored, named, inventory.HostNames(hosts), states)
 	return err
 }
 
 // decideTurns returns the record of a run on the hosts, in that order. A stored run on the same
 // named hosts goes on, but it may have asked for less than this one: without --os-upgrade, or with
 // --if-needed. The hosts that still owe something then get another turn, after the others.
-func (o Options) decideTurns(stored record, named, hosts []string, states map[string]bootState) record {
-	next := record{Named: named}
+func (o Options) decideTurns(stored state.Reboot, named, hosts []string, states map[string]bootState) record {
+	next := record{Reboot: state.Reboot{Named: named}}
 	resumes := slices.Equal(stored.Named, named)
 	if resumes {
 		next.Turns = slices.Clone(stored.Turns)
 	}
 	for _, name := range hosts {
-		state := states[name]
-		wanted := !o.IfNeeded || state.reason != ""
-		isHost := func(t turn) bool { return t.Host == name }
+		boot := states[name]
+		wanted := !o.IfNeeded || boot.reason != ""
+		isHost := func(t state.RebootTurn) bool { return t.Host == name }
 		i, earlier := slices.IndexFunc(next.Turns, isHost), slices.IndexFunc(stored.Turns, isHost)
 		switch {
 		case i < 0 && (wanted || o.OSUpgrade || o.Script != nil || earlier >= 0 && !stored.Turns[earlier].Finished):
-			next.Turns = append(next.Turns, turn{Host: name, Boot: state.id})
+			next.Turns = append(next.Turns, state.RebootTurn{Host: name, Boot: boot.id})
 		case i < 0 || !next.Turns[i].Finished:
-		case o.OSUpgrade && !next.Turns[i].Updated, o.owesScript(next.Turns[i]), wanted && state.id == next.Turns[i].Boot:
+		case o.OSUpgrade && !next.Turns[i].Updated, o.owesScript(next.Turns[i]), wanted && boot.id == next.Turns[i].Boot:
 			// It keeps its boot ID, so a host that has rebooted does so again only for an update.
-			again := turn{Host: name, Boot: next.Turns[i].Boot, Script: next.Turns[i].Script}
+			again := state.RebootTurn{Host: name, Boot: next.Turns[i].Boot, Script: next.Turns[i].Script}
 			next.Turns = append(slices.Delete(next.Turns, i, i+1), again)
 		}
 	}
@@ -95,21 +84,12 @@ func (r *rollingReboot) waiting() (hosts []inventory.Host) {
 	return r.Remaining(hosts)
 }
 
-func (r *rollingReboot) turn(ih inventory.Host) *turn {
-	return &r.record.Turns[slices.IndexFunc(r.record.Turns, func(t turn) bool { return t.Host == ih.Name })]
-}
-
-// readRecord takes that of the first master that has one. If that is a turn behind, the boot IDs show it.
-func (r *rollingReboot) readRecord() (stored record, err error) {
-	data, there := r.Admission().Records[RecordFile]
-	if err := json.Unmarshal(data, &stored); there && err != nil {
-		return stored, fmt.Errorf("%s is damaged: %w\nrun: delete that file on the masters, then name the hosts that still need their reboot", RecordFile, err)
-	}
-	return stored, nil
+func (r *rollingReboot) turn(ih inventory.Host) *state.RebootTurn {
+	return &r.record.Turns[slices.IndexFunc(r.record.Turns, func(t state.RebootTurn) bool { return t.Host == ih.Name })]
 }
 
 func (r *rollingReboot) writeRecord(ctx context.Context) error {
-	return rejoin.Record(ctx, r.Session, RecordFile, r.record)
+	return rejoin.Record(ctx, r.Session, state.RebootRecord, r.record.Reboot)
 }
 
 func (r *rollingReboot) startRecord() phase.Phase {
@@ -121,7 +101,7 @@ func (r *rollingReboot) startRecord() phase.Phase {
 			}
 			return r.record.stored, nil
 		},
-		Explain: explain(phase.ChangeFile, RecordFile, "lists the hosts, so that the same command resumes"),
+		Explain: explain(phase.ChangeFile, state.RebootRecord.Path, "lists the hosts, so that the same command resumes"),
 	}
 }
 
@@ -132,15 +112,15 @@ func (r *rollingReboot) recordFinished(ih inventory.Host) phase.Phase {
 			r.turn(ih).Finished, r.turn(ih).Updated = true, r.OSUpgrade
 			return r.writeRecord(ctx)
 		},
-		Explain: explain(phase.ChangeFile, RecordFile, "notes that "+ih.Name+" is finished"),
+		Explain: explain(phase.ChangeFile, state.RebootRecord.Path, "notes that "+ih.Name+" is finished"),
 	}
 }
 
 func (r *rollingReboot) removeRecord() phase.Phase {
 	return phase.Phase{
 		Name:    "tidy",
-		Do:      rejoin.Forget(r.Session, RecordFile),
-		Explain: explain(phase.ChangeClean, RecordFile, "is removed"),
+		Do:      rejoin.Forget(r.Session, state.RebootRecord),
+		Explain: explain(phase.ChangeClean, state.RebootRecord.Path, "is removed"),
 	}
 }
 

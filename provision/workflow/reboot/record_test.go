@@ -5,6 +5,8 @@ import (
 	"fmt"
 	"strings"
 	"testing"
+
+	"github.com/ha-install/ha-install/provision/run/state"
 )
 
 func TestDecideTurns(t *testing.T) {
@@ -26,7 +28,7 @@ func TestDecideTurns(t *testing.T) {
 		"now also one that was only updated":   {strings.Replace(firstFormat, "a1", "a2", 1), Options{}, "b=b1 a=a2"},
 		"other hosts, one of them interrupted": {`{"named":["b"],"turns":[{"host":"b","boot":"b0"}]}`, Options{IfNeeded: true}, "b=b1"},
 	} {
-		var stored record
+		var stored state.Reboot
 		if err := json.Unmarshal([]byte(row.stored), &stored); err != nil {
 			t.Fatal(err)
 		}

@@ -11,6 +11,7 @@ import (
 	"github.com/ha-install/ha-install/provision/machine/layout"
 	"github.com/ha-install/ha-install/provision/machine/system"
 	"github.com/ha-install/ha-install/provision/remote/host"
+	"github.com/ha-install/ha-install/provision/run/state"
 	"github.com/ha-install/ha-install/provision/step/controlplane"
 )
 
@@ -19,7 +20,9 @@ const scriptFile = layout.StateDir + "/owed/reboot-script"
 
 func (o Options) scriptSum() string { return fmt.Sprintf("%x", sha256.Sum256(o.Script)) }
 
-func (o Options) owesScript(t turn) bool { return o.Script != nil && t.Script != o.scriptSum() }
+func (o Options) owesScript(t state.RebootTurn) bool {
+	return o.Script != nil && t.Script != o.scriptSum()
+}
 
 // runScript runs the user's script while the host is out of service. A run that is killed before it has
 // recorded the success runs the script again.

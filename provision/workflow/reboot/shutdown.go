@@ -28,6 +28,7 @@ import (
 	"github.com/ha-install/ha-install/provision/run/applied"
 	"github.com/ha-install/ha-install/provision/run/gatekeeper"
 	"github.com/ha-install/ha-install/provision/run/session"
+	"github.com/ha-install/ha-install/provision/run/state"
 	"github.com/ha-install/ha-install/provision/step/controlplane"
 	"github.com/ha-install/ha-install/provision/step/cordon"
 	"github.com/ha-install/ha-install/provision/step/node"
@@ -196,10 +197,10 @@ func (c *wholeCluster) recordShutdown() phase.Phase {
 		Name: "record",
 		Do: func(ctx context.Context) error {
 			run := applied.Run{At: time.Now().UTC().Truncate(time.Second), By: c.Operation.Operator, Command: c.Operation.Command}
-			record := gatekeeper.ShutdownRecord{Run: run, Serial: c.Admission().LastShutdown.Serial + 1}
-			return rejoin.Record(ctx, c.Session, gatekeeper.ShutdownFile, record)
+			record := state.Shutdown{Run: run, Serial: c.Admission().LastShutdown.Serial + 1}
+			return rejoin.Record(ctx, c.Session, state.ShutdownRecord, record)
 		},
-		Explain: explain(phase.ChangeFile, gatekeeper.ShutdownFile, "notes that the cluster waits for its start"),
+		Explain: explain(phase.ChangeFile, state.ShutdownRecord.Path, "notes that the cluster waits for its start"),
 	}
 }
 

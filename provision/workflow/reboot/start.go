@@ -14,6 +14,7 @@ import (
 	"github.com/ha-install/ha-install/provision/remote/host"
 	"github.com/ha-install/ha-install/provision/run/gatekeeper"
 	"github.com/ha-install/ha-install/provision/run/session"
+	"github.com/ha-install/ha-install/provision/run/state"
 	"github.com/ha-install/ha-install/provision/step/hold"
 	"github.com/ha-install/ha-install/provision/workflow/renew"
 	"github.com/ha-install/ha-install/templates/timing"
@@ -107,12 +108,12 @@ func (c *startup) awaitPods() phase.Stage {
 // recordStart ends the record of the shutdown, also for the masters that are away.
 func (c *startup) recordStart() phase.Phase {
 	return phase.Phase{
-		Name: "record", Explain: explain(phase.ChangeClean, gatekeeper.ShutdownFile, "is removed"),
+		Name: "record", Explain: explain(phase.ChangeClean, state.ShutdownRecord.Path, "is removed"),
 		Done: func(context.Context) (bool, error) { return !c.Admission().Has(gatekeeper.Shutdown), nil },
 		Do: func(ctx context.Context) error {
 			return c.EachOrLeaveOut(ctx, c.Cluster.ControlPlanes(), func(ctx context.Context, _ inventory.Host, h host.Host) error {
-				written := system.WriteJSON(ctx, h, gatekeeper.StartedFile, 0o600, c.Admission().LastShutdown)
-				return errors.Join(written, system.RunAll(ctx, h, []string{"rm", "-f", gatekeeper.ShutdownFile})) // a full disk allows that
+				written := state.StartRecord.Write(ctx, h, c.Admission().LastShutdown)
+				return errors.Join(written, state.ShutdownRecord.Remove(ctx, h)) // a full disk allows that
 			})
 		},
 	}
@@ -124,11 +125,11 @@ func AwaitHosts(ctx context.Context, c *inventory.Cluster, baseDir string, dial 
 	ctx, cancel := context.WithTimeout(ctx, o.Timeout)
 	defer cancel()
 	settled, said := slices.Clone(o.Without), ""
-	var record gatekeeper.Maintenance
+	var record state.Maintenance
 	for round := 0; ; round++ {
 		missing := *c
 		missing.Spec.Hosts = slices.DeleteFunc(slices.Clone(c.Spec.Hosts), func(ih inventory.Host) bool {
-			return slices.Contains(settled, ih.Name) || slices.ContainsFunc(record.Hosts, func(a gatekeeper.Absence) bool { return a.Host == ih.Name })
+			return slices.Contains(settled, ih.Name) || slices.ContainsFunc(record.Hosts, func(a state.Absence) bool { return a.Host == ih.Name })
 		})
 		names := strings.Join(inventory.HostNames(missing.Spec.Hosts), ", ")
 		if names == "" {
@@ -149,18 +150,14 @@ func AwaitHosts(ctx context.Context, c *inventory.Cluster, baseDir string, dial 
 }
 
 // hostsUp does not count a host that is about to power off.
-func hostsUp(ctx context.Context, s *session.Session, record *gatekeeper.Maintenance) (names []string) {
+func hostsUp(ctx context.Context, s *session.Session, record *state.Maintenance) (names []string) {
 	leaving, _ := session.Gather(ctx, s, s.Cluster.Spec.Hosts, system.Has(ImminentFile)) // the others are asked again
 	for _, ih := range s.Cluster.Spec.Hosts {
 		if leaves, answers := leaving[ih.Name]; answers && !leaves || errors.As(s.Down()[ih.Name], new(*host.HostKeyError)) {
 			names = append(names, ih.Name)
 		}
 	}
-	for _, ih := range s.Connected(s.Cluster.ControlPlanes()) {
-		content, _ := s.On(ih.Name).ReadFile(ctx, gatekeeper.MaintenanceFile) // most clusters have none
-		if own := gatekeeper.DecodeMaintenance(content); own.Serial > record.Serial {
-			*record = own
-		}
-	}
+	own, _ := session.ReadLatest(ctx, s, s.Connected(s.Cluster.ControlPlanes()), state.MaintenanceRecord) // the others stand in
+	*record = *state.MaintenanceRecord.Later(record, own)
 	return names
 }

@@ -9,7 +9,6 @@ import (
 
 	"github.com/ha-install/ha-install/provision/backup"
 	"github.com/ha-install/ha-install/provision/base/phase"
-	"github.com/ha-install/ha-install/provision/machine/layout"
 	"github.com/ha-install/ha-install/provision/run/state"
 	"github.com/ha-install/ha-install/provision/workflow/recovery"
 	"github.com/ha-install/ha-install/templates"
@@ -33,7 +32,7 @@ func TestRecoverIgnoresNoteOfAnotherCluster(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		w.Host("cp-1").Put(layout.RestoreFile, 0o600, string(note))
+		w.Host("cp-1").Put(state.RestoreRecord.Path, 0o600, string(note))
 		scenario.LoseMasters(w, "cp-2", "cp-3")
 		var said []string
 		_, err = scenario.RecoverAll(t.Context(), w, scenario.WithoutCA(c), dirs[0], scenario.DialOnlyMasters(w, "cp-1"), scenario.OnlyCP1Survives, nil, func(e phase.Event) { said = append(said, e.Message) })

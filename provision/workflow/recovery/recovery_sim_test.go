@@ -10,7 +10,7 @@ import (
 	"github.com/ha-install/ha-install/inventory"
 	"github.com/ha-install/ha-install/provision/base/failure"
 	"github.com/ha-install/ha-install/provision/base/phase"
-	"github.com/ha-install/ha-install/provision/machine/layout"
+	"github.com/ha-install/ha-install/provision/run/state"
 	"github.com/ha-install/ha-install/provision/step/snapshot"
 	"github.com/ha-install/ha-install/provision/workflow/recovery"
 	"github.com/ha-install/ha-install/test/fake/sim"
@@ -195,7 +195,7 @@ func TestRecoverRequiresLostHostsToBeConfirmed(t *testing.T) {
 				if err == nil || !strings.Contains(err.Error(), test.want) || tally.Changed > 0 {
 					t.Errorf("%d changed, error %v, want %q", tally.Changed, err, test.want)
 				}
-				if note := w.Host("cp-1").Files[layout.RestoreFile]; note.Content != nil {
+				if note := w.Host("cp-1").Files[state.RestoreRecord.Path]; note.Content != nil {
 					t.Errorf("a refused recovery left %s", note.Content)
 				}
 			})
@@ -249,7 +249,7 @@ func TestRecoveryIsAbandonedWhenLostMastersReturn(t *testing.T) {
 				kill()
 			}
 		})
-		if note := string(w.Host("cp-1").Files[layout.RestoreFile].Content); !errors.Is(err, context.Canceled) || !strings.Contains(note, `"lost":["cp-2","cp-3"]`) {
+		if note := string(w.Host("cp-1").Files[state.RestoreRecord.Path].Content); !errors.Is(err, context.Canceled) || !strings.Contains(note, `"lost":["cp-2","cp-3"]`) {
 			t.Fatalf("it was not killed after writing its note: %v, %s", err, note)
 		}
 		powerOn(w, "cp-2", "cp-3")

@@ -95,11 +95,11 @@ func (rc *recovery) dropNote(ih inventory.Host, forAll bool, why string) phase.P
 				return err
 			}
 			if !forAll {
-				return system.RunAll(ctx, h, []string{"rm", "-f", layout.RestoreFile})
+				return state.RestoreRecord.Remove(ctx, h)
 			}
 			n.Abandoned = true
-			return state.WriteRestoreNote(ctx, h, n)
+			return state.RestoreRecord.Write(ctx, h, n)
 		},
-		Explain: phase.Explains(phase.Change{Kind: phase.ChangeClean, Name: layout.RestoreFile, Text: why}),
+		Explain: phase.Explains(phase.Change{Kind: phase.ChangeClean, Name: state.RestoreRecord.Path, Text: why}),
 	}
 }

@@ -9,7 +9,7 @@ import (
 	"github.com/ha-install/ha-install/inventory"
 	"github.com/ha-install/ha-install/provision/backup"
 	"github.com/ha-install/ha-install/provision/base/phase"
-	"github.com/ha-install/ha-install/provision/machine/layout"
+	"github.com/ha-install/ha-install/provision/run/state"
 	"github.com/ha-install/ha-install/provision/step/snapshot"
 	"github.com/ha-install/ha-install/provision/workflow/recovery"
 	"github.com/ha-install/ha-install/test/fake/sim"
@@ -154,7 +154,7 @@ func TestADeposedLeaderIsNotTheSurvivor(t *testing.T) {
 		if _, err := scenario.RecoverAll(t.Context(), w, scenario.WithoutCA(c), dir, scenario.DialOnlyMasters(w, "cp-1", "cp-2"), o, nil, nil); err != nil {
 			t.Fatal(err)
 		}
-		if note := string(w.Host("cp-1").Files[layout.RestoreFile].Content); !strings.Contains(note, `"from":"cp-2"`) {
+		if note := string(w.Host("cp-1").Files[state.RestoreRecord.Path].Content); !strings.Contains(note, `"from":"cp-2"`) {
 			t.Errorf("want the data of cp-2: %s", note)
 		}
 	})

@@ -12,9 +12,8 @@ import (
 	"github.com/ha-install/ha-install/inventory"
 	"github.com/ha-install/ha-install/provision/backup/schedule"
 	"github.com/ha-install/ha-install/provision/base/phase"
-	"github.com/ha-install/ha-install/provision/machine/layout"
 	"github.com/ha-install/ha-install/provision/remote/host"
-	"github.com/ha-install/ha-install/provision/run/gatekeeper"
+	"github.com/ha-install/ha-install/provision/run/state"
 	"github.com/ha-install/ha-install/provision/workflow/renew"
 	"github.com/ha-install/ha-install/templates"
 	"github.com/ha-install/ha-install/test/fake/sim"
@@ -70,9 +69,9 @@ func TestWhenTheTimerDefragments(t *testing.T) {
 			h, _ := w.Dial(context.Background(), c, clusters.Host(c, "cp-2"), "")
 			_, _ = h.Lock(context.Background(), host.Holder{Operation: "one", Operator: "ops@laptop"}, host.LockHooks{})
 		}},
-		"a restore is unfinished": {is: file(layout.RestoreFile, `{"verb":"restore"}`), outcome: waits + "because a restore is unfinished"},
+		"a restore is unfinished": {is: file(state.RestoreRecord.Path, `{"verb":"restore"}`), outcome: waits + "because a restore is unfinished"},
 		"another master is in maintenance": {outcome: waits + "because cp-3",
-			is: file(gatekeeper.MaintenanceFile, `{"version":1,"serial":1,"hosts":[{"host":"cp-3"}]}`)},
+			is: file(state.MaintenanceRecord.Path, `{"version":1,"serial":1,"hosts":[{"host":"cp-3"}]}`)},
 		"another master is off": {is: func(w *sim.World, _ *renew.Timer) { w.Destroy("cp-3") }, err: "1 of 3 voters would be healthy"},
 		"another API server crashes": {err: "the API server of cp-1 is not ready",
 			is: func(w *sim.World, _ *renew.Timer) {

@@ -164,7 +164,7 @@ func readSigners(ctx context.Context, h host.Reader, cluster string) (signers, e
 	if err != nil {
 		return nil, fmt.Errorf("cannot sign with the CAs in %s: %w", kubehost.PKIDir, err)
 	}
-	rotation, err := state.ReadRotation(ctx, h)
+	rotation, err := state.RotationRecord.Read(ctx, h)
 	if rotation != nil {
 		return signers{current, rotation.Next}, nil
 	}

@@ -15,9 +15,9 @@ import (
 	"github.com/ha-install/ha-install/provision/backup/schedule"
 	"github.com/ha-install/ha-install/provision/base/phase"
 	"github.com/ha-install/ha-install/provision/machine/certs"
-	"github.com/ha-install/ha-install/provision/machine/layout"
 	"github.com/ha-install/ha-install/provision/remote/host"
 	"github.com/ha-install/ha-install/provision/run/session"
+	"github.com/ha-install/ha-install/provision/run/state"
 	"github.com/ha-install/ha-install/provision/workflow/renew"
 	"github.com/ha-install/ha-install/provision/workflow/rotate"
 	"github.com/ha-install/ha-install/templates"
@@ -114,7 +114,7 @@ func TestWhenTheTimerRenews(t *testing.T) {
 		"urgency waits for an operator": {left: 30 * day, is: operator, outcome: "waits for ops@laptop"},
 		"a restore is unfinished": {left: 30 * day, err: "a restore of the cluster was interrupted",
 			is: func(w *sim.World, _ *renew.Timer) {
-				w.Host("cp-2").Put(layout.RestoreFile, 0o600, `{"verb":"restore"}`)
+				w.Host("cp-2").Put(state.RestoreRecord.Path, 0o600, `{"verb":"restore"}`)
 			}},
 		"its scheduler crashes": {left: 100 * day, err: "waits for the control plane of cp-2",
 			is: func(w *sim.World, _ *renew.Timer) {

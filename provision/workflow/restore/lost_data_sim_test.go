@@ -10,7 +10,7 @@ import (
 	"github.com/ha-install/ha-install/inventory"
 	"github.com/ha-install/ha-install/provision/base/failure"
 	"github.com/ha-install/ha-install/provision/base/phase"
-	"github.com/ha-install/ha-install/provision/machine/layout"
+	"github.com/ha-install/ha-install/provision/run/state"
 	"github.com/ha-install/ha-install/provision/workflow/recovery"
 	"github.com/ha-install/ha-install/provision/workflow/restore"
 	"github.com/ha-install/ha-install/test/fake/sim"
@@ -133,7 +133,7 @@ func TestResumeAfterDataLossStoppedAnywhere(t *testing.T) {
 		},
 		Wrong: func(w *sim.World) string {
 			wrong := scenario.NotRestoredOnTwo(w, token)
-			if _, noted := w.Host("cp-3").Files[layout.RestoreFile]; noted || slices.Contains(w.Foreign(), "cp-3") {
+			if _, noted := w.Host("cp-3").Files[state.RestoreRecord.Path]; noted || slices.Contains(w.Foreign(), "cp-3") {
 				wrong += "; cp-3 still takes part"
 			}
 			return wrong

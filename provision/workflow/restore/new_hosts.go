@@ -120,7 +120,7 @@ func leaveOutSilent(s *session.Session) {
 // ones, so the rotation must go on to the same. The record of an endpoint's change ends with the old hosts.
 func rotationIn(keys backup.KeySet) map[string][]byte {
 	for _, f := range keys.Carried {
-		if f.Path != layout.RotationFile {
+		if f.Path != state.RotationRecord.Path {
 			continue
 		}
 		if r, err := pki.DecodeRotation(f.Content); err == nil && r.Finishing == (r.Next.Fingerprint() == keys.CA.Fingerprint()) {
@@ -201,7 +201,7 @@ func (r *newHostsRestore) resumeOrCreateNote() error {
 		if n.SHA256 != r.Source.Sum {
 			return &failure.ConflictError{
 				What: "a restore of another backup to these hosts was interrupted",
-				Why:  fmt.Sprintf("%s started it at %s from %s, according to %s on %s", n.By, n.Began.UTC().Format(time.DateTime+"Z"), n.From, layout.RestoreFile, ih.Name),
+				Why:  fmt.Sprintf("%s started it at %s from %s, according to %s on %s", n.By, n.Began.UTC().Format(time.DateTime+"Z"), n.From, state.RestoreRecord.Path, ih.Name),
 				Run:  n.ResumeCommand() + "; to start over with this backup: ha-install reset INVENTORY, then the same command",
 			}
 		}

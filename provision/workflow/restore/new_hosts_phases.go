@@ -86,7 +86,7 @@ func (r *newHostsRestore) wrapInit(p phase.Phase) phase.Phase {
 		}
 		made := r.Note
 		made.InitDone = true
-		if err := state.WriteRestoreNote(ctx, r.On(r.seed().Name), made); err != nil {
+		if err := state.RestoreRecord.Write(ctx, r.On(r.seed().Name), made); err != nil {
 			return err
 		}
 		r.Note = made

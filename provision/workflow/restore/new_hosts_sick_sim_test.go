@@ -7,7 +7,6 @@ import (
 	"testing"
 
 	"github.com/ha-install/ha-install/provision/base/phase"
-	"github.com/ha-install/ha-install/provision/machine/layout"
 	"github.com/ha-install/ha-install/provision/run/state"
 	"github.com/ha-install/ha-install/test/fake/sim"
 	"github.com/ha-install/ha-install/test/helper/clusters"
@@ -44,7 +43,7 @@ func TestRestoreToNewHostsFinishesWithoutASickWorker(t *testing.T) {
 				}
 				for _, ih := range c.ControlPlanes() {
 					var note state.RestoreNote
-					if err := json.Unmarshal(w.Host(ih.Name).Files[layout.RestoreFile].Content, &note); err != nil || !note.Done {
+					if err := json.Unmarshal(w.Host(ih.Name).Files[state.RestoreRecord.Path].Content, &note); err != nil || !note.Done {
 						t.Errorf("the restore is unfinished on %s: %v", ih.Name, err)
 					}
 				}

@@ -14,6 +14,7 @@ import (
 	"github.com/ha-install/ha-install/provision/base/phase"
 	"github.com/ha-install/ha-install/provision/machine/layout"
 	"github.com/ha-install/ha-install/provision/run/session"
+	"github.com/ha-install/ha-install/provision/run/state"
 	"github.com/ha-install/ha-install/provision/workflow/recovery"
 	"github.com/ha-install/ha-install/provision/workflow/restore"
 	"github.com/ha-install/ha-install/test/fake/sim"
@@ -113,7 +114,7 @@ func TestInterruptedRestoreToNewHostsBlocksOtherVerbs(t *testing.T) {
 	lost := scenario.LoseAll(t, clusters.Prod(), dirs[0])
 	start := lost.Onto(t, c)
 	for _, at := range []sim.Cut{
-		{Host: "cp-1", Name: "upload " + layout.RestoreFile, Nth: 1},
+		{Host: "cp-1", Name: "upload " + state.RestoreRecord.Path, Nth: 1},
 		{Host: "cp-1", Name: "step restore-unpack-1", Nth: 1},
 		{Host: "cp-1", Name: "step kubeadm-init-1", Nth: 1},
 		{Host: "cp-7", Name: "step column-start-1", Nth: 1},
@@ -212,12 +213,12 @@ func TestAbandonedNoteHarmsNoOtherCluster(t *testing.T) {
 			t.Fatalf("the first try was not killed: %v", err)
 		}
 		w.WaitForHosts()
-		left := w.Host("cp-8").Files[layout.RestoreFile]
+		left := w.Host("cp-8").Files[state.RestoreRecord.Path]
 		w.Wipe(c, "cp-8") // it is away while the other try finishes
 		if _, err := scenario.RestoreAll(t.Context(), w, others, dirs[0], lost.Options, nil, nil); err != nil {
 			t.Fatal(err)
 		}
-		w.Host("cp-8").Put(layout.RestoreFile, left.Mode, string(left.Content))
+		w.Host("cp-8").Put(state.RestoreRecord.Path, left.Mode, string(left.Content))
 		w.Host("cp-8").Put(layout.MarkerFile, 0o644, `{"cluster":"prod"}`)
 		before := w.Snapshot(nil)
 		for verb, run := range map[string]func() error{

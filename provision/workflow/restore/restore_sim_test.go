@@ -17,6 +17,7 @@ import (
 	"github.com/ha-install/ha-install/provision/machine/layout"
 	"github.com/ha-install/ha-install/provision/report/status"
 	"github.com/ha-install/ha-install/provision/run/session"
+	"github.com/ha-install/ha-install/provision/run/state"
 	"github.com/ha-install/ha-install/provision/workflow/restore"
 	"github.com/ha-install/ha-install/provision/workflow/upgrade"
 	"github.com/ha-install/ha-install/test/fake/kubeapi"
@@ -241,7 +242,7 @@ func TestInterruptedRestoreBlocksOtherVerbs(t *testing.T) {
 		if err := scenario.ResetAll(t.Context(), w, c, nil); err != nil {
 			t.Errorf("reset: %v", err)
 		}
-		if _, left := w.Host("cp-1").Files[layout.RestoreFile]; left {
+		if _, left := w.Host("cp-1").Files[state.RestoreRecord.Path]; left {
 			t.Error("after a reset cp-1 still has the note")
 		}
 	})

@@ -26,17 +26,11 @@ func (r *rotation) record(ih inventory.Host) phase.Phase {
 	return phase.Phase{
 		Name: "record", Host: ih.Name,
 		Done: func(ctx context.Context) (bool, error) {
-			own, err := state.ReadRotation(ctx, h)
+			own, err := state.RotationRecord.Read(ctx, h)
 			return own != nil && own.Finishing == r.cas.Finishing && own.Next.Fingerprint() == r.cas.Next.Fingerprint(), err
 		},
-		Do: func(ctx context.Context) error {
-			content, err := r.cas.Encode()
-			if err == nil {
-				_, err = h.Upload(ctx, host.File{Path: layout.RotationFile, Mode: 0o600, Content: content})
-			}
-			return err
-		},
-		Explain: phase.Explains(phase.Change{Kind: phase.ChangeSecret, Name: layout.RotationFile, Text: "the new CAs, and how far their rotation is", Withheld: phase.WithheldSecret}),
+		Do:      func(ctx context.Context) error { return state.RotationRecord.Write(ctx, h, *r.cas) },
+		Explain: phase.Explains(phase.Change{Kind: phase.ChangeSecret, Name: state.RotationRecord.Path, Text: "the new CAs, and how far their rotation is", Withheld: phase.WithheldSecret}),
 	}
 }
 
@@ -129,7 +123,7 @@ func (r *rotation) tidy(ih inventory.Host) phase.Phase {
 	h := r.On(ih.Name)
 	return phase.Phase{
 		Name: "tidy", Host: ih.Name,
-		Do:      system.Running(h, "rm", "-f", BothCAsFile, layout.RotationFile),
-		Explain: phase.Explains(phase.Change{Kind: phase.ChangeClean, Name: BothCAsFile}, phase.Change{Kind: phase.ChangeClean, Name: layout.RotationFile}),
+		Do:      system.Running(h, "rm", "-f", BothCAsFile, state.RotationRecord.Path),
+		Explain: phase.Explains(phase.Change{Kind: phase.ChangeClean, Name: BothCAsFile}, phase.Change{Kind: phase.ChangeClean, Name: state.RotationRecord.Path}),
 	}
 }

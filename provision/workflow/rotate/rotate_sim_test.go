@@ -21,6 +21,7 @@ import (
 	"github.com/ha-install/ha-install/provision/machine/kubehost"
 	"github.com/ha-install/ha-install/provision/machine/layout"
 	"github.com/ha-install/ha-install/provision/run/session"
+	"github.com/ha-install/ha-install/provision/run/state"
 	"github.com/ha-install/ha-install/provision/workflow/renew"
 	"github.com/ha-install/ha-install/provision/workflow/restore"
 	"github.com/ha-install/ha-install/provision/workflow/rotate"
@@ -145,7 +146,7 @@ func notRotated(w *sim.World, finished bool) string {
 			}
 		}
 		for file := range h.Files {
-			temporary := file == layout.RotationFile || file == rotate.BothCAsFile
+			temporary := file == state.RotationRecord.Path || file == rotate.BothCAsFile
 			if finished && temporary || file == layout.RestartOwedFile || strings.HasSuffix(file, ".ha-install") && !strings.HasPrefix(file, layout.PreUpgradeRoot) {
 				wrong = append(wrong, ih.Name+" still has "+file)
 			}

@@ -82,7 +82,7 @@ func (r *rotation) requireWholeCluster() error {
 // readRecords returns the masters' rotation, or nil. Unlike the gatekeeper, it fails for a damaged record.
 func (r *rotation) readRecords(ctx context.Context) (*pki.Rotation, error) {
 	return r.Admission().Rotation, r.Each(ctx, r.Cluster.ControlPlanes(), func(ctx context.Context, _ inventory.Host, h host.Host) error {
-		_, err := state.ReadRotation(ctx, h)
+		_, err := state.RotationRecord.Read(ctx, h)
 		return err
 	})
 }

@@ -19,8 +19,8 @@ import (
 	"github.com/ha-install/ha-install/provision/etcd"
 	"github.com/ha-install/ha-install/provision/kube/pki"
 	"github.com/ha-install/ha-install/provision/machine/kubehost"
-	"github.com/ha-install/ha-install/provision/machine/layout"
 	"github.com/ha-install/ha-install/provision/run/session"
+	"github.com/ha-install/ha-install/provision/run/state"
 	"github.com/ha-install/ha-install/templates"
 )
 
@@ -70,7 +70,7 @@ func (t ScheduledRun) connectToWatch(ctx context.Context) (*clientv3.Client, err
 func (t ScheduledRun) logMaster(ctx context.Context) changelog.Master {
 	local := t.master()
 	m := changelog.Master{CASHA256: local.CAFingerprint(ctx), Kubernetes: local.RunningVersion(ctx, ""), Prefix: local.storagePrefix(ctx)}
-	files := []string{templates.EncryptionConfigPath, layout.RotationFile}
+	files := []string{templates.EncryptionConfigPath, state.RotationRecord.Path}
 	if carried := t.Config.Carried; carried != nil && carried.Encryption != "" {
 		files = append(files, carried.Encryption)
 	}

@@ -8,6 +8,7 @@ import (
 	"github.com/ha-install/ha-install/inventory"
 	"github.com/ha-install/ha-install/provision/machine/kubehost"
 	"github.com/ha-install/ha-install/provision/machine/layout"
+	"github.com/ha-install/ha-install/provision/run/state"
 	"github.com/ha-install/ha-install/templates"
 	"github.com/ha-install/ha-install/test/fake/sim"
 )
@@ -109,7 +110,7 @@ func NotRestored(w *sim.World, c *inventory.Cluster) string {
 	}
 	for _, ih := range c.ControlPlanes() {
 		h := w.Host(ih.Name)
-		if note := string(h.Files[layout.RestoreFile].Content); !strings.Contains(note, token) || !strings.Contains(note, `"done":true`) {
+		if note := string(h.Files[state.RestoreRecord.Path].Content); !strings.Contains(note, token) || !strings.Contains(note, `"done":true`) {
 			wrong = append(wrong, ih.Name+": its note is "+note)
 		}
 		for p := range h.Files {
@@ -133,7 +134,7 @@ func NotRestoredOnTwo(w *sim.World, token string) string {
 	}
 	for _, name := range []string{"cp-1", "cp-2"} {
 		h := w.Host(name)
-		if note := string(h.Files[layout.RestoreFile].Content); !strings.Contains(note, token) || !strings.Contains(note, `"done":true`) {
+		if note := string(h.Files[state.RestoreRecord.Path].Content); !strings.Contains(note, token) || !strings.Contains(note, `"done":true`) {
 			wrong = append(wrong, name+": its note is "+note)
 		}
 		for _, c := range []string{"etcd", "kube-apiserver", "kube-controller-manager", "kube-scheduler"} {
@@ -151,7 +152,7 @@ func NotRecovered(w *sim.World) string {
 	if votes := w.Votes(); !slices.Equal(votes, []string{"cp-1 voter"}) {
 		wrong = append(wrong, fmt.Sprintf("members %q", votes))
 	}
-	if note := string(w.Host("cp-1").Files[layout.RestoreFile].Content); !strings.Contains(note, `"done":true`) || !strings.Contains(note, `"verb":"recover"`) {
+	if note := string(w.Host("cp-1").Files[state.RestoreRecord.Path].Content); !strings.Contains(note, `"done":true`) || !strings.Contains(note, `"verb":"recover"`) {
 		wrong = append(wrong, "the note is "+note)
 	}
 	for _, lb := range []string{"lb-1", "lb-2"} {

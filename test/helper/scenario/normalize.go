@@ -8,6 +8,7 @@ import (
 	"github.com/ha-install/ha-install/provision/machine/certs"
 	"github.com/ha-install/ha-install/provision/machine/kubehost"
 	"github.com/ha-install/ha-install/provision/machine/layout"
+	"github.com/ha-install/ha-install/provision/run/state"
 	"github.com/ha-install/ha-install/templates"
 )
 
@@ -28,7 +29,7 @@ func Placeholder(p string) string {
 		return "a member's data"
 	case p == AppliedFile:
 		return "the record of the inventory"
-	case p == layout.RestoreFile:
+	case p == state.RestoreRecord.Path:
 		return "a restore's note"
 	}
 	return secretPlaceholder(p)
@@ -37,7 +38,7 @@ func Placeholder(p string) string {
 // secretPlaceholder returns a placeholder for a file of cluster-wide random data, else "".
 func secretPlaceholder(p string) string {
 	switch {
-	case strings.HasPrefix(p, kubehost.PKIDir+"/"), p == templates.HAProxyCAPath, p == layout.RotationFile:
+	case strings.HasPrefix(p, kubehost.PKIDir+"/"), p == templates.HAProxyCAPath, p == state.RotationRecord.Path:
 		return "of the CA set"
 	case p == templates.EncryptionConfigPath:
 		return "the encryption key"

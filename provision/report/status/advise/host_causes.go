@@ -18,6 +18,7 @@ import (
 	"github.com/ha-install/ha-install/provision/report/status/facts"
 	"github.com/ha-install/ha-install/provision/report/status/judge"
 	"github.com/ha-install/ha-install/provision/run/gatekeeper"
+	"github.com/ha-install/ha-install/provision/run/state"
 )
 
 func (c *diagnosis) hostCauses(role inventory.Role) (all []facts.Cause) {
@@ -220,7 +221,7 @@ func (d hostDiagnosis) stopped(unit diagnose.Component) facts.Cause {
 		return d.rejoin(d.cause(string(diagnose.Removed), "it is stopped, and not a member of etcd"))
 	}
 	if slices.Contains(d.st.Found.StrayMaintenance, d.h.Name) { // its units would ignore a start
-		return cause.FixedBy(gatekeeper.Absence{Host: d.h.Name}.Command())
+		return cause.FixedBy(state.Absence{Host: d.h.Name}.Command())
 	}
 	mustJoin := d.h.Node == facts.NodeMissing || d.h.Files.NoNode
 	if unit == diagnose.Keepalived || unit == diagnose.Kubelet && mustJoin || unit == diagnose.HAProxy && len(d.h.Gaps) > 0 {

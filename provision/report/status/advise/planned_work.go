@@ -11,6 +11,7 @@ import (
 	"github.com/ha-install/ha-install/provision/remote/host"
 	"github.com/ha-install/ha-install/provision/report/status/facts"
 	"github.com/ha-install/ha-install/provision/run/gatekeeper"
+	"github.com/ha-install/ha-install/provision/run/state"
 )
 
 // withPlannedWork adds what an operator did to the machines: new addresses, a shutdown or maintenance.
@@ -44,7 +45,7 @@ func (c *diagnosis) withPlannedWork(faults []facts.Cause) []facts.Cause {
 }
 
 // precedesRepairs reports whether other commands wait for a host that is out of service.
-func (c *diagnosis) precedesRepairs(h facts.Host, a gatekeeper.Absence) bool {
+func (c *diagnosis) precedesRepairs(h facts.Host, a state.Absence) bool {
 	rebuilds := c.st.Found.Has(gatekeeper.Restore) || c.st.Found.Has(gatekeeper.Reset)
 	if h.Role == inventory.RoleLoadBalancer { // a join needs the endpoint, and a reboot needs a second balancer
 		served := slices.ContainsFunc(c.st.Hosts, func(o facts.Host) bool { return o.HoldsVIP && !c.st.OutOfService(o.Name) })

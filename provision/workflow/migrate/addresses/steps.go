@@ -19,7 +19,6 @@ import (
 	"github.com/ha-install/ha-install/provision/kube/workload"
 	"github.com/ha-install/ha-install/provision/machine/kubeletflags"
 	"github.com/ha-install/ha-install/provision/machine/layout"
-	"github.com/ha-install/ha-install/provision/machine/system"
 	"github.com/ha-install/ha-install/provision/run/gatekeeper"
 	"github.com/ha-install/ha-install/provision/run/session"
 	"github.com/ha-install/ha-install/provision/run/state"
@@ -34,28 +33,27 @@ import (
 )
 
 func (c *change) record() phase.Phase {
-	r := record{Former: map[string][]netip.Addr{}}
+	r := state.AddressChange{Former: map[string][]netip.Addr{}}
 	for _, ih := range c.where(movedHost.due) {
 		r.Former[ih.Name] = c.hosts[ih.Name].former
 	}
+	const why = "has the old addresses, so that the same command resumes"
 	return phase.Phase{
-		Name: "record", Explain: phase.Explains(phase.Change{Kind: phase.ChangeFile, Name: gatekeeper.AddressChangeFile, Text: "has the old addresses, so that the same command resumes"}),
-		Do: func(ctx context.Context) error {
-			return rejoin.Record(ctx, c.Session, gatekeeper.AddressChangeFile, r)
-		},
+		Name: "record", Explain: phase.Explains(phase.Change{Kind: phase.ChangeFile, Name: state.AddressRecord.Path, Text: why}),
+		Do: func(ctx context.Context) error { return rejoin.Record(ctx, c.Session, state.AddressRecord, r) },
 	}
 }
 
 func (c *change) forget() phase.Phase {
 	return phase.Phase{
-		Name: "tidy", Explain: phase.Explains(phase.Change{Kind: phase.ChangeClean, Name: gatekeeper.AddressChangeFile}),
+		Name: "tidy", Explain: phase.Explains(phase.Change{Kind: phase.ChangeClean, Name: state.AddressRecord.Path}),
 		Do: func(ctx context.Context) error {
 			for _, name := range c.SickHosts() { // a master that does not start has its new files all the same
 				if h := c.masters[name]; h != nil {
-					_ = system.RunAll(ctx, h, []string{"rm", "-f", gatekeeper.AddressChangeFile}) // otherwise status names this verb again
+					_ = state.AddressRecord.Remove(ctx, h) // otherwise status names this verb again
 				}
 			}
-			return rejoin.Forget(c.whole, gatekeeper.AddressChangeFile)(ctx)
+			return rejoin.Forget(c.whole, state.AddressRecord)(ctx)
 		},
 	}
 }

@@ -3,7 +3,6 @@ package addresses
 import (
 	"cmp"
 	"context"
-	"encoding/json"
 	"errors"
 	"maps"
 	"net/netip"
@@ -16,10 +15,10 @@ import (
 	"github.com/ha-install/ha-install/provision/base/phase"
 	"github.com/ha-install/ha-install/provision/etcd"
 	"github.com/ha-install/ha-install/provision/etcd/quorum"
-	"github.com/ha-install/ha-install/provision/machine/system"
 	"github.com/ha-install/ha-install/provision/remote/host"
 	"github.com/ha-install/ha-install/provision/run/gatekeeper"
 	"github.com/ha-install/ha-install/provision/run/session"
+	"github.com/ha-install/ha-install/provision/run/state"
 	"github.com/ha-install/ha-install/provision/step/node"
 	"github.com/ha-install/ha-install/provision/step/rejoin"
 	"github.com/ha-install/ha-install/provision/step/spare"
@@ -38,18 +37,12 @@ func (c *change) goOnWithoutSilent() error {
 	return nil
 }
 
-// record is in gatekeeper.AddressChangeFile on the masters. A host's files change one by one, so they alone
-// do not say for long which address it had.
-type record struct {
-	Former map[string][]netip.Addr `json:"former"` // by host
-}
-
 func (c *change) readRecord(ctx context.Context) (map[string][]netip.Addr, error) {
-	all, err := session.Gather(ctx, c.Session, c.Cluster.ControlPlanes(), func(ctx context.Context, _ inventory.Host, h host.Host) (r record, _ error) {
-		files, err := system.ReadAll(ctx, h, gatekeeper.AddressChangeFile)
-		_ = json.Unmarshal(files[gatekeeper.AddressChangeFile], &r) // the other masters stand in for a damaged one
-		return r, err
-	})
+	read := func(ctx context.Context, _ inventory.Host, h host.Host) (state.AddressChange, error) {
+		own, err := state.AddressRecord.Read(ctx, h)
+		return *cmp.Or(own, &state.AddressChange{}), err
+	}
+	all, err := session.Gather(ctx, c.Session, c.Cluster.ControlPlanes(), read)
 	former := map[string][]netip.Addr{}
 	for _, master := range slices.Sorted(maps.Keys(all)) {
 		for name, ips := range all[master].Former {
@@ -125,7 +118,7 @@ func (c *change) applies() bool {
 	if len(c.LeftOut()) > 0 || slices.ContainsFunc(found.Findings, func(f gatekeeper.Finding) bool { return f.State.Interrupted() && f.State > gatekeeper.Shutdown }) {
 		return false
 	}
-	if c.rebuild == nil && slices.ContainsFunc(found.Absences, func(a gatekeeper.Absence) bool { return !c.hosts[a.Host].due() }) {
+	if c.rebuild == nil && slices.ContainsFunc(found.Absences, func(a state.Absence) bool { return !c.hosts[a.Host].due() }) {
 		return false // this run does not start it, so it may be half stopped
 	}
 	return !c.idle() || found.Applied != nil && len(found.Absences) == 0 && slices.ContainsFunc(c.Cluster.ControlPlanes(), func(ih inventory.Host) bool {

@@ -74,7 +74,7 @@ func TestResume(t *testing.T) {
 		if err == nil {
 			got = fmt.Sprintf("to %s, %s", e.To, e.Stage)
 		}
-		if !strings.Contains(got, row.want) || err == nil && !e.To.Same(vipB) && recorded.Later(e) != e {
+		if !strings.Contains(got, row.want) || err == nil && !e.To.Same(vipB) && state.EndpointRecord.Later(&recorded, e) != e {
 			t.Errorf("%s, with %s and finish %t: got %s, want %s, and a reversal to outrank the record", row.stage, row.wanted, row.finish, got, row.want)
 		}
 	}

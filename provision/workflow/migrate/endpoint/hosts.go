@@ -2,7 +2,6 @@ package endpoint
 
 import (
 	"context"
-	"encoding/json"
 	"fmt"
 	"net"
 	"slices"
@@ -30,14 +29,14 @@ func (m *move) record(name string, stage state.EndpointStage) phase.Stage {
 	change := *m.change
 	change.Stage = stage
 	due := func(ctx context.Context, h host.Host) ([]host.File, error) {
-		wanted, err := json.Marshal(change)
+		wanted, err := state.EndpointRecord.File(change)
 		if err != nil {
 			return nil, err
 		}
-		if has, err := system.ReadOptional(ctx, h, layout.EndpointChangeFile); err != nil || slices.Equal(has, wanted) {
+		if has, err := system.ReadOptional(ctx, h, wanted.Path); err != nil || slices.Equal(has, wanted.Content) {
 			return nil, err
 		}
-		return []host.File{{Path: layout.EndpointChangeFile, Mode: 0o600, Content: wanted}}, nil
+		return []host.File{wanted}, nil
 	}
 	return phase.InSequence(m.Cluster.ControlPlanes(), func(ih inventory.Host) phase.Phase {
 		return m.FileStep(name, ih, session.Files{Due: due, Explain: func(f host.File) phase.Change {
@@ -48,10 +47,11 @@ func (m *move) record(name string, stage state.EndpointStage) phase.Stage {
 
 // tidy removes the record last: a run that finds none has nothing left to do.
 func (m *move) tidy(ih inventory.Host) phase.Phase {
+	h := m.On(ih.Name)
 	return phase.Phase{
 		Name: "tidy", Host: ih.Name,
-		Do:      system.Running(m.On(ih.Name), "rm", "-f", layout.EndpointChangeFile),
-		Explain: phase.Explains(phase.Change{Kind: phase.ChangeClean, Name: layout.EndpointChangeFile}),
+		Do:      func(ctx context.Context) error { return state.EndpointRecord.Remove(ctx, h) },
+		Explain: phase.Explains(phase.Change{Kind: phase.ChangeClean, Name: state.EndpointRecord.Path}),
 	}
 }
 

@@ -19,6 +19,7 @@ import (
 	"github.com/ha-install/ha-install/provision/machine/kubehost"
 	"github.com/ha-install/ha-install/provision/machine/layout"
 	"github.com/ha-install/ha-install/provision/run/session"
+	"github.com/ha-install/ha-install/provision/run/state"
 	"github.com/ha-install/ha-install/provision/workflow/migrate/endpoint"
 	"github.com/ha-install/ha-install/test/fake/kubeapi"
 	"github.com/ha-install/ha-install/test/fake/sim"
@@ -80,7 +81,7 @@ func notMoved(w *sim.World, from, to *inventory.Cluster, finished bool) string {
 		if !strings.Contains(string(h.Files[kubehost.KubeletConf].Content), "https://"+address+"\n") {
 			wrong = append(wrong, "the kubelet of "+ih.Name+" lacks "+address)
 		}
-		if _, recorded := h.Files[layout.EndpointChangeFile]; finished && (recorded || h.Serves(old.Address())) {
+		if _, recorded := h.Files[state.EndpointRecord.Path]; finished && (recorded || h.Serves(old.Address())) {
 			wrong = append(wrong, ih.Name+" still has the record, or reaches "+old.Address())
 		}
 	}
