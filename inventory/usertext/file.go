@@ -48,6 +48,9 @@ func CheckScript(name string) error {
 	if err != nil {
 		return err
 	}
+	if err := RefuseUnmarked(start); err != nil {
+		return fmt.Errorf("%s: %w", name, err)
+	}
 	line, _, _ := bytes.Cut(start, []byte("\n"))
 	switch text, _ := Decode(start); {
 	case !bytes.HasPrefix(text, []byte("#!")):

@@ -12,6 +12,9 @@ import (
 	"unicode"
 	"unicode/utf16"
 	"unicode/utf8"
+
+	textunicode "golang.org/x/text/encoding/unicode"
+	"golang.org/x/text/transform"
 )
 
 // Fault is something wrong at one place in a text.
@@ -35,8 +38,8 @@ const (
 	saveAsUTF8    = "save the file as UTF-8"
 )
 
-// Decode converts UTF-16 to UTF-8 and all line ends to "\n". It removes byte
-// order marks, and a Markdown code fence around the whole. The error is a *Fault.
+// Decode converts to UTF-8 as a byte order mark says, and all line ends to "\n". It removes
+// the marks, and a Markdown code fence around the whole. The error is a *Fault.
 func Decode(data []byte) ([]byte, error) {
 	text, err := transcode(data)
 	if err != nil {
@@ -73,32 +76,34 @@ func transcode(data []byte) (string, error) {
 			return "", &Fault{1, 1, "the file is " + f.name, f.hint}
 		}
 	}
-	order := utf16Order(data)
-	if order == nil {
-		return strings.TrimLeft(string(data), byteOrderMark), nil
-	}
-	if len(data)%2 != 0 {
+	if IsUTF16(data) && len(data)%2 != 0 {
 		return "", &Fault{1, 1, "the file is UTF-16, and is cut off or continues in another encoding", saveAsUTF8}
 	}
-	units := make([]uint16, len(data)/2)
-	for i := range units {
-		units[i] = order.Uint16(data[2*i:])
+	if err := RefuseUnmarked(data); err != nil {
+		return "", err
 	}
-	return strings.TrimLeft(string(utf16.Decode(units)), byteOrderMark), nil
+	text, _, err := transform.Bytes(textunicode.BOMOverride(transform.Nop), data)
+	return strings.TrimLeft(string(text), byteOrderMark), err
 }
 
-// IsUTF16 reports whether Decode reads data as UTF-16.
-func IsUTF16(data []byte) bool { return utf16Order(data) != nil }
+// IsUTF16 reports whether data begins with a byte order mark of UTF-16.
+func IsUTF16(data []byte) bool {
+	return bytes.HasPrefix(data, []byte("\xff\xfe")) || bytes.HasPrefix(data, []byte("\xfe\xff"))
+}
 
-// utf16Order detects UTF-16 by a byte order mark or two ASCII characters. It returns nil for other data.
-func utf16Order(data []byte) binary.ByteOrder {
-	for _, order := range []binary.ByteOrder{binary.LittleEndian, binary.BigEndian} {
-		ascii := func(at int) bool { u := order.Uint16(data[at:]); return u > 0 && u < utf8.RuneSelf }
-		if len(data) >= 2 && order.Uint16(data) == 0xfeff || len(data) >= 4 && ascii(0) && ascii(2) {
-			return order
-		}
+// twoWideCharacters is two ASCII characters in UTF-16. One zero byte would also match many a random passphrase.
+var twoWideCharacters = regexp.MustCompile(`\A(?:(?:[\x01-\x7f]\x00){2}|(?:\x00[\x01-\x7f]){2})`)
+
+// RefuseUnmarked returns a *Fault for what looks like UTF-16 without a byte order mark, which a parser would take for garbage.
+func RefuseUnmarked(data []byte) error {
+	if !twoWideCharacters.Match(data) {
+		return nil
 	}
-	return nil
+	encoding := "UTF-16LE"
+	if data[0] == 0 {
+		encoding = "UTF-16BE"
+	}
+	return &Fault{1, 1, "the file looks like UTF-16 without a byte order mark", "convert it with iconv -f " + encoding + " -t UTF-8"}
 }
 
 // printable reports the first byte that is not UTF-8 text. Parsers do so too,
@@ -139,8 +144,29 @@ func Lines(data []byte) ([]byte, error) {
 // lone "\r" stay: the file may hold random bytes, and each adds to its strength.
 func FirstLine(data []byte) (string, error) {
 	text, err := transcode(data)
+	return firstLine(text), err
+}
+
+// FirstLineAsUTF16 is what else a file's first line may mean, to be tried on a backup: earlier releases sealed with it.
+// They read UTF-16 without a mark too, and replaced each stray surrogate by itself. It is "" for other files.
+func FirstLineAsUTF16(data []byte) string {
+	if !IsUTF16(data) && !twoWideCharacters.Match(data) {
+		return ""
+	}
+	var order binary.ByteOrder = binary.LittleEndian
+	if data[0] == 0 || data[0] == 0xfe {
+		order = binary.BigEndian
+	}
+	units := make([]uint16, len(data)/2)
+	for i := range units {
+		units[i] = order.Uint16(data[2*i:])
+	}
+	return firstLine(strings.TrimLeft(string(utf16.Decode(units)), byteOrderMark))
+}
+
+func firstLine(text string) string {
 	line, _, _ := strings.Cut(fenced.ReplaceAllString(text, "$2"), "\n")
-	return strings.TrimSuffix(line, "\r"), err
+	return strings.TrimSuffix(line, "\r")
 }
 
 // AnyCase reads an enum in any letter case, with or without "-" and "_".

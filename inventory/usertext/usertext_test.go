@@ -61,3 +61,18 @@ func TestErrorsNameTheCauseAndNoSecret(t *testing.T) {
 		}
 	}
 }
+
+func TestUTF16WithoutAMarkIsRefused(t *testing.T) {
+	for encoding, text := range resaved.Unmarked("#!/bin/sh\n") {
+		file := resaved.File(t, text)
+		_, asText := ReadFile(file, Decode)
+		_, asPEM := ReadFile(file, PEM)
+		_, asSecret := ReadSecret(file)
+		want := file + ": line 1: the file looks like UTF-16 without a byte order mark; convert it with iconv -f " + encoding + " -t UTF-8"
+		for i, err := range []error{asText, asPEM, asSecret, CheckScript(file)} {
+			if err == nil || err.Error() != want {
+				t.Errorf("reader %d: got %v, want %s", i, err, want)
+			}
+		}
+	}
+}

@@ -93,9 +93,9 @@ func explainKeys(err error, text, otherHalf, mixedUp string) error {
 }
 
 // readPassphrase returns the passphrase of a file, then other readings that may
-// open a backup: the line's raw bytes, which earlier releases sealed with, and
-// the line without the spaces that pasting adds. With an error, the file is
-// unfit for sealing, but its raw bytes are still returned.
+// open a backup: the line's raw bytes and the line as UTF-16, which earlier releases
+// sealed with, and the line without the spaces that pasting adds. With an error,
+// the file is unfit for sealing, but its other readings are still returned.
 func readPassphrase(file string) ([]string, error) {
 	data, err := usertext.KeyLimit.ReadFile(file)
 	if err != nil {
@@ -110,9 +110,15 @@ func readPassphrase(file string) ([]string, error) {
 	if err != nil {
 		err = fmt.Errorf("%s: %w", file, err)
 	}
-	phrases := slices.Compact([]string{line, raw, strings.TrimSpace(line)})
+	wide := usertext.FirstLineAsUTF16(data)
+	var phrases []string
+	for _, p := range []string{line, wide, raw, strings.TrimSpace(line), strings.TrimSpace(wide)} {
+		if p != "" && !slices.Contains(phrases, p) { // each costs a run of scrypt
+			phrases = append(phrases, p)
+		}
+	}
 	redact.Add(phrases...)
-	return slices.DeleteFunc(phrases, func(p string) bool { return p == "" }), err
+	return phrases, err
 }
 
 var secretKey = regexp.MustCompile(`(?i)AGE-SECRET-KEY-\S+`)

@@ -82,6 +82,37 @@ func TestResavedPassphraseOpensOldAndNewBackups(t *testing.T) {
 	}
 }
 
+// Each phrase is what 6f389c4d made of the file, and sealed with.
+func TestPassphraseThatOpenedABackupStillOpensIt(t *testing.T) {
+	for _, r := range []struct{ name, file, phrase, unfit string }{
+		{"empty lines follow", "pass\r\n\r\n", "pass", ""},
+		{"only one CR ends a line", "pass\r\r\n", "pass\r", ""},
+		{"two marks", "\ufeff\ufeffpass\n", "pass", ""},
+		{"Latin-1", "M\xfcller\n", "M\xfcller", ""},
+		{"Latin-1 after a mark", "\ufeffM\xfcller\n", "M\xfcller", ""},
+		{"random bytes with a zero", "a\x00\x9c\x01\xff", "a\x00\x9c\x01\xff", ""},
+		{"UTF-16 with a surrogate pair", "\xff\xfea\x00\x3d\xd8\x11\xdd\r\x00\n\x00", "a\U0001f511", ""},
+		{"UTF-16 with stray surrogates", "\xfe\xff\x00a\xdc\x00\xdc\x01\x00b", "a\ufffd\ufffdb", ""},
+		{"no mark, and never taken for UTF-16", "\xfc\x00b\x00\n\x00", "\xfc\x00b\x00", ""},
+		{"no mark, little-endian", "a\x00b\x00\xfc\x00 \x00\r\x00\n\x00", "abü ", "iconv -f UTF-16LE"},
+		{"no mark, big-endian", "\x00a\x00b\x00\xfc\x00\n\x00c", "abü", "iconv -f UTF-16BE"},
+		{"no mark, and a space pasted since", "a\x00b\x00 \x00", "ab", "iconv -f UTF-16LE"},
+		{"no mark, sealed as raw bytes", "a\x00b\x00\n\x00", "a\x00b\x00", "iconv -f UTF-16LE"},
+	} {
+		file := resaved.File(t, r.file)
+		openers, err := LoadIdentities("", file)
+		if err == nil {
+			_, err = age.Decrypt(cheaplySealed(t, r.phrase), openers...)
+		}
+		if err != nil {
+			t.Errorf("%s: %v", r.name, err)
+		}
+		if _, err := SealFor(nil, "", file); (err == nil) != (r.unfit == "") || !strings.Contains(fmt.Sprint(err), r.unfit) {
+			t.Errorf("%s: sealing gives %v, want %q", r.name, err, r.unfit)
+		}
+	}
+}
+
 func cheaplySealed(t *testing.T, phrase string) *bytes.Buffer {
 	t.Helper()
 	r, err := age.NewScryptRecipient(phrase)

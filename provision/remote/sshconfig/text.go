@@ -1,6 +1,7 @@
 package sshconfig
 
 import (
+	"fmt"
 	"strings"
 
 	"github.com/ha-install/ha-install/inventory/usertext"
@@ -15,16 +16,19 @@ func ReadText(name string) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
-	return PlainText(raw), nil
+	return PlainText(name, raw)
 }
 
 // PlainText is ReadText for a file's content.
-func PlainText(raw []byte) []byte {
+func PlainText(name string, raw []byte) ([]byte, error) {
+	if err := usertext.RefuseUnmarked(raw); err != nil {
+		return nil, fmt.Errorf("%s: %w", name, err)
+	}
 	if usertext.IsUTF16(raw) { // ssh appends to known_hosts in ASCII, which may leave half a character
 		raw = raw[:len(raw)&^1]
 	}
 	if text, err := usertext.Decode(raw); err == nil { // else it is no text, which its parser reports
 		raw = text
 	}
-	return []byte(plainText.Replace(string(raw)))
+	return []byte(plainText.Replace(string(raw))), nil
 }

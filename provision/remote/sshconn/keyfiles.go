@@ -17,7 +17,11 @@ var indentation = regexp.MustCompile(`(?m)^[ \t]+`)
 // readKey reads a key file, also one that was pasted or saved on Windows.
 func readKey(path string) ([]byte, error) {
 	raw, err := usertext.KeyLimit.ReadFile(path)
-	return indentation.ReplaceAll(sshconfig.PlainText(raw), nil), cmp.Or(err, usertext.RefuseSOPS(path, raw))
+	if err = cmp.Or(err, usertext.RefuseSOPS(path, raw)); err != nil {
+		return nil, err
+	}
+	text, err := sshconfig.PlainText(path, raw)
+	return indentation.ReplaceAll(text, nil), err
 }
 
 // parsePrivate is ssh.ParsePrivateKey with the causes behind its "no key found".

@@ -67,7 +67,11 @@ func plainKnownHosts(file string) (string, error) {
 	if err != nil {
 		return file, err
 	}
-	text := hostNames.ReplaceAllFunc(sshconfig.PlainText(raw), bytes.ToLower)
+	text, err := sshconfig.PlainText(file, raw)
+	if err != nil {
+		return file, err
+	}
+	text = hostNames.ReplaceAllFunc(text, bytes.ToLower)
 	text = dsaEntry.ReplaceAll(text, []byte("#$0"))
 	if err := refuseDamage(file, text); err != nil {
 		return file, err

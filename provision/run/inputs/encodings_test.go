@@ -6,6 +6,7 @@ import (
 	"encoding/pem"
 	"math/big"
 	"net"
+	"strings"
 	"testing"
 
 	"golang.org/x/crypto/ssh"
@@ -31,6 +32,11 @@ func TestResavedSignersAndKnownHosts(t *testing.T) {
 	public, err := ssh.NewPublicKey(key.Public())
 	if err != nil {
 		t.Fatal(err)
+	}
+	for encoding, text := range resaved.Unmarked("cp-1 " + string(ssh.MarshalAuthorizedKey(public))) {
+		if _, err := sshconn.KnownHosts(resaved.File(t, text)); err == nil || !strings.Contains(err.Error(), "iconv -f "+encoding) {
+			t.Errorf("%s without a mark: %v", encoding, err)
+		}
 	}
 	for form, text := range resaved.Saved("cp-1 " + string(ssh.MarshalAuthorizedKey(public))) {
 		check, err := sshconn.KnownHosts(resaved.File(t, text))

@@ -123,12 +123,17 @@ func TestResavedValuesAndCharts(t *testing.T) {
 	for form, text := range resaved.Saved(values) {
 		check(form, inventory.Addon{Name: "a", Chart: chart, ValuesFile: resaved.File(t, text)})
 	}
-	for _, form := range []string{"Notepad", "PowerShell", "UTF-16 big endian", "UTF-16 without a mark"} {
+	for _, form := range []string{"Notepad", "PowerShell", "UTF-16 big endian"} {
 		files := chartOf("a", map[string]string{"templates/a.yaml": template, "values.yaml": values, ".helmignore": "*.bak\n", "templates/b.bak": "{{"})
 		for name, text := range files {
 			files[name] = resaved.Encoded(text)[form]
 		}
 		check("a chart, "+form, inventory.Addon{Name: "a", Chart: tree(t, files)})
+	}
+	unmarked := tree(t, chartOf("a", map[string]string{"templates/a.yaml": resaved.Unmarked(template)["UTF-16LE"]}))
+	_, err := loader(t).Load(t.Context(), inventory.Addon{Name: "a", Chart: unmarked})
+	if err == nil || !strings.Contains(err.Error(), "templates/a.yaml: line 1: the file looks like UTF-16 without") {
+		t.Errorf("a template without a mark: %v", err)
 	}
 }
 

@@ -82,6 +82,10 @@ func diagnose(err error, retries int) (hint string, retry bool) {
 	case errors.As(err, new(x509.HostnameError)), errors.As(err, new(x509.CertificateInvalidError)):
 		return "", false
 	case errors.As(err, new(*tls.CertificateVerificationError)):
+		_, unread := usertext.ReadFile(os.Getenv("SSL_CERT_FILE"), usertext.Lines)
+		if errors.As(unread, new(*usertext.Fault)) {
+			return "; SSL_CERT_FILE was not used: " + unread.Error(), false
+		}
 		return "; if the server or a proxy has its own CA, set SSL_CERT_FILE to that CA's PEM file", false
 	case errors.Is(err, errProxy), op != nil && op.Op == "proxyconnect":
 		return "; check HTTPS_PROXY and NO_PROXY", retries < few

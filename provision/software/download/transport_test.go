@@ -3,6 +3,7 @@ package download
 import (
 	"bytes"
 	"context"
+	"crypto/tls"
 	"encoding/pem"
 	"io"
 	"net"
@@ -150,6 +151,13 @@ func TestResavedCAFile(t *testing.T) {
 	for _, text := range resaved.Encoded(string(plain)) {
 		t.Setenv("SSL_CERT_FILE", resaved.File(t, text))
 		wantFile(t, newClient(t), s.URL, content)
+	}
+}
+
+func TestCAFileThatIsNoTextIsNamed(t *testing.T) {
+	t.Setenv("SSL_CERT_FILE", resaved.File(t, resaved.Unmarked("-----BEGIN")["UTF-16LE"]))
+	if hint, retry := diagnose(new(tls.CertificateVerificationError), 0); retry || !strings.Contains(hint, "iconv -f UTF-16LE") {
+		t.Errorf("%q, retry %t", hint, retry)
 	}
 }
 

@@ -165,7 +165,7 @@ func (u *unpacked) content(root, name string) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
-	if textFile.MatchString(name) && usertext.IsUTF16(data) {
+	if textFile.MatchString(name) && (usertext.IsUTF16(data) || usertext.RefuseUnmarked(data) != nil) {
 		if data, err = usertext.Decode(data); err != nil {
 			return nil, fmt.Errorf("%s: %w", name, err)
 		}

@@ -14,15 +14,14 @@ import (
 func Encoded(text string) map[string]string {
 	crlf := strings.ReplaceAll(text, "\n", "\r\n")
 	return map[string]string{
-		"as it is":              text,
-		"CRLF":                  crlf,
-		"mixed line ends":       strings.Replace(text, "\n", "\r\n", 1),
-		"Notepad":               "\ufeff" + crlf,
-		"PowerShell":            wide("\ufeff"+crlf, binary.LittleEndian),
-		"UTF-16 big endian":     wide("\ufeff"+text, binary.BigEndian),
-		"UTF-16 without a mark": wide(text, binary.LittleEndian),
-		"no final line end":     strings.TrimSuffix(text, "\n"),
-		"code fence":            "```text\n" + text + "```\n",
+		"as it is":          text,
+		"CRLF":              crlf,
+		"mixed line ends":   strings.Replace(text, "\n", "\r\n", 1),
+		"Notepad":           "\ufeff" + crlf,
+		"PowerShell":        wide("\ufeff"+crlf, binary.LittleEndian),
+		"UTF-16 big endian": wide("\ufeff"+text, binary.BigEndian),
+		"no final line end": strings.TrimSuffix(text, "\n"),
+		"code fence":        "```text\n" + text + "```\n",
 	}
 }
 
@@ -41,6 +40,11 @@ func Pasted(text string) map[string]string {
 	forms["indented"] = "\t" + strings.ReplaceAll(text, "\n", "\n    ")
 	forms["web page"] = "\u200b" + strings.NewReplacer(" ", "\u00a0", "\n", "\u00a0\n").Replace(text)
 	return forms
+}
+
+// Unmarked returns UTF-16 without a byte order mark, which is refused, by iconv's name for each order.
+func Unmarked(text string) map[string]string {
+	return map[string]string{"UTF-16LE": wide(text, binary.LittleEndian), "UTF-16BE": wide(text, binary.BigEndian)}
 }
 
 func wide(text string, order binary.AppendByteOrder) string {
