@@ -130,6 +130,9 @@ func (s Stage) AskingAhead(independent func(Phase) bool) Stage {
 // Chain is a serial stage of the given phases.
 func Chain(phases ...Phase) Stage { return Stage{Phases: phases} }
 
+// Then returns the serial stage with more phases at its end.
+func (s Stage) Then(phases ...Phase) Stage { return Chain(slices.Concat(s.Phases, phases)...) }
+
 // Together merges independent stages into one parallel stage. A serial stage keeps its order.
 func Together(stages ...Stage) Stage {
 	all := Stage{Parallel: true}

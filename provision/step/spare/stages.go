@@ -47,14 +47,12 @@ func DespiteWebhooks(s *session.Session, p phase.Phase) phase.Phase {
 
 // WatchingVerify is Watching for the step among apply's that waits for all nodes.
 func WatchingVerify(s *session.Session, stages []phase.Stage) []phase.Stage {
-	for _, stage := range stages {
-		for i, p := range stage.Phases {
-			if p.Name == "verify" {
-				stage.Phases[i] = Watching(s, p)
-			}
+	return phase.Wrap(stages, func(p phase.Phase) phase.Phase {
+		if p.Name == "verify" {
+			return Watching(s, p)
 		}
-	}
-	return stages
+		return p
+	})
 }
 
 // RunApply runs apply's steps at the end of a repair, whose CanSpare must hold for workers only. They try to repair

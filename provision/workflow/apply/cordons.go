@@ -24,15 +24,14 @@ func staleCordons(k *node.Kit, nodes map[string]*corev1.Node) (owners []string) 
 	return owners
 }
 
-// liftingCordons adds the steps for stale cordons. Those of a shutdown go first, because they keep all pods
-// Pending, and a host that cannot be repaired must not prolong that. Any other may be on a Node that
-// failed its proof, so it goes once the pods work.
-func (h Hooks) liftingCordons(k *node.Kit, owners []string) Hooks {
-	if slices.Contains(owners, gatekeeper.ShutdownCordon) {
-		h.AfterMarking = append(h.AfterMarking, phase.One(cordon.LiftStale(k.Session, gatekeeper.ShutdownCordon)))
-	}
-	if slices.ContainsFunc(owners, func(by string) bool { return by != gatekeeper.ShutdownCordon }) {
-		h.Last = append([]phase.Stage{phase.One(cordon.LiftStale(k.Session))}, h.Last...)
-	}
-	return h
+// liftShutdownCordons goes first, because these cordons keep all pods Pending, and a host that cannot be repaired
+// must not prolong that.
+func liftShutdownCordons(k *node.Kit, owners []string) phase.List {
+	return phase.List{}.StepWhen(slices.Contains(owners, gatekeeper.ShutdownCordon), cordon.LiftStale(k.Session, gatekeeper.ShutdownCordon))
+}
+
+// liftOtherCordons goes once the pods work, because such a cordon may be on a Node that failed its proof.
+func liftOtherCordons(k *node.Kit, owners []string) phase.List {
+	others := slices.ContainsFunc(owners, func(by string) bool { return by != gatekeeper.ShutdownCordon })
+	return phase.List{}.StepWhen(others, cordon.LiftStale(k.Session))
 }

@@ -50,11 +50,6 @@ func surveyDecay(ctx context.Context, k *node.Kit) func(nodes map[string]*corev1
 	}
 }
 
-// repairDecay follows the repairs of files, programs, images and Nodes, any of which may have been the cause.
-func repairDecay(k *node.Kit, found map[string]decay.Finding) []phase.Stage {
-	return decay.Stages(k.Session, found, k.ProbeImage())
-}
-
 func verifyPods(k *node.Kit, dns *podnetwork.DNSRollout) phase.Phase {
 	p := dns.VerifyPods(k.Session)
 	if k.Established { // the pods of a new cluster have only just started

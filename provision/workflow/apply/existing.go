@@ -124,9 +124,9 @@ func connectClients(ctx context.Context, k *node.Kit) {
 
 // checkExistingCluster checks an established cluster before any change. It must be healthy,
 // its members must be on inventory hosts, and its immutable settings must match the inventory.
-func checkExistingCluster(k *node.Kit, hooks Hooks) phase.Phase {
+func checkExistingCluster(k *node.Kit, migration Migration, more []phase.Check) phase.Phase {
 	drift := reportDrift(k)
-	if hooks.AddsIPv6 { // it would advise an upgrade for what this run changes
+	if migration.AddsIPv6 { // it would advise an upgrade for what this run changes
 		drift.Run = func(context.Context) error { return nil }
 	}
 	p := phase.Phase{Name: "agree", Gate: []phase.Check{
@@ -137,23 +137,24 @@ func checkExistingCluster(k *node.Kit, hooks Hooks) phase.Phase {
 			if err := refuseRenamedNodes(ctx, k, client); err != nil {
 				return err
 			}
-			if !hooks.MovesNetwork {
+			if !migration.PodNetwork {
 				if err := podnetwork.RequireSameNetwork(ctx, k, client); err != nil {
 					return err
 				}
 			}
-			if hooks.AddsIPv6 {
+			if migration.AddsIPv6 {
 				return phase.Final(safeguard.BeforeApply(ctx, k.Session))
 			}
 			cm, err := client.CoreV1().ConfigMaps(metav1.NamespaceSystem).Get(ctx, layout.KubeadmConfigMap, metav1.GetOptions{})
 			if err != nil {
 				return err
 			}
-			wanted, err := kubeadm.ClusterConfiguration(withEndpointOf(cmp.Or(hooks.EndsEndpoint, k.Cluster), []byte(cm.Data[layout.KubeadmConfigKey])), true)
+			running := []byte(cm.Data[layout.KubeadmConfigKey])
+			wanted, err := kubeadm.ClusterConfiguration(withEndpointOf(cmp.Or(migration.FormerEndpoint, k.Cluster), running), true)
 			if err != nil {
 				return phase.Final(err)
 			}
-			if err := cmp.Or(podnetwork.RefuseWhileAddingIPv6(cm.Annotations), node.RequireImmutableSettings([]byte(cm.Data[layout.KubeadmConfigKey]), wanted)); err != nil {
+			if err := cmp.Or(podnetwork.RefuseWhileAddingIPv6(cm.Annotations), node.RequireImmutableSettings(running, wanted)); err != nil {
 				return phase.Final(err)
 			}
 			if err := safeguard.BeforeApply(ctx, k.Session); err != nil {
@@ -168,6 +169,7 @@ func checkExistingCluster(k *node.Kit, hooks Hooks) phase.Phase {
 			p.Gate = append(p.Gate, endpoint.ExternalBalancerWorks(k.Session))
 		}
 	}
+	p.Gate = append(p.Gate, more...)
 	return p
 }
 
@@ -238,7 +240,8 @@ func reportUnappliedSettings(ctx context.Context, s *session.Session, client kub
 		path string
 		raw  map[string]any
 	}{
-		{node.ComponentConfig{ConfigMap: layout.KubeadmConfigMap, Key: layout.KubeadmConfigKey, Group: ""}, "spec.kubeadm.clusterConfiguration", own.ClusterConfiguration},
+		{node.ComponentConfig{ConfigMap: layout.KubeadmConfigMap, Key: layout.KubeadmConfigKey},
+			"spec.kubeadm.clusterConfiguration", own.ClusterConfiguration},
 		{node.KubeletConfigMap, "spec.kubeadm.kubeletConfiguration", own.KubeletConfiguration},
 		{node.KubeProxyConfigMap, "spec.kubeadm.kubeProxyConfiguration", own.KubeProxyConfiguration},
 	} {

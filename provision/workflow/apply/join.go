@@ -3,7 +3,6 @@ package apply
 import (
 	"context"
 	"fmt"
-	"slices"
 
 	"github.com/ha-install/ha-install/inventory"
 	"github.com/ha-install/ha-install/provision/base/advice"
@@ -35,10 +34,10 @@ func AfterRepair(ctx context.Context, k *node.Kit) ([]phase.Stage, error) {
 	}
 	limit := k.Admission().Limit
 	if limit == nil {
-		return append(followMasters(ctx, k), Stages(k, Hooks{Lacks: lacks})...), nil
+		return append(followMasters(ctx, k), Stages(k, lacks, Hooks{})...), nil
 	}
 	next := "the masters are complete, but " + limit.Text + "\nafterwards, run ha-install apply INVENTORY"
-	return append(joinOnly(k, lacks), phase.One(phase.Announce("unfinished", next, nil))), nil
+	return joinOnly(k, lacks).Step(phase.Announce("unfinished", next, nil)), nil
 }
 
 // followMasters gives the cluster's data the endpoint that the masters serve. They differ if the masters that are
@@ -61,29 +60,31 @@ func bareMasters(k *node.Kit) []inventory.Host {
 
 // joinOnly joins masters while another operation is interrupted, which may need three of them to finish.
 // It leaves the software, the settings and the pod network of all other nodes to that operation.
-func joinOnly(k *node.Kit, lacks timers.Lacks) []phase.Stage {
+func joinOnly(k *node.Kit, lacks timers.Lacks) phase.List {
 	joining := bareMasters(k)
 	_, bare := k.SplitByInService(k.Cluster.Spec.Hosts) // with the balancers
-	return slices.Concat([]phase.Stage{
-		phase.One(node.Preflight(k, preflight.Options{Balancers: true, AddsIPv6: k.Admission().Has(gatekeeper.AddIPv6)})),
-	}, node.OpenFirewalls(k), []phase.Stage{
-		phase.One(phase.Phase{Name: "agree", Gate: []phase.Check{gate.QuorumWhileJoining(k.Session, "before any change"), mastersStillMembers(k)}}),
-		k.InParallel(bare, node.MarkOwned),
-		phase.Together(k.InParallel(bare, node.InstallSoftware), phase.One(node.EnsureSecrets(k))),
-	}, node.PreflightAgain(k), []phase.Stage{
-		phase.InParallel(joining, func(ih inventory.Host) phase.Phase { return node.Configure(k, ih) }),
-		k.InParallel(joining, node.Images),
-	}, rejoin.CatchUp(k), []phase.Stage{
-		phase.Together(k.InParallel(joining, node.PushSecrets), phase.One(node.ShareIdentity(k))),
-		k.InParallel(bare, node.MarkCAFingerprint),
-	}, rejoin.BothEndpoints(k), balancer.Stages(k), []phase.Stage{
-		k.InParallel(joining, controlplane.Prepare),
-		k.InSequence(joining, controlplane.Join),
-		phase.One(balancer.ReadmitAll(k.Session)),
-		k.InParallel(joining, node.Labels),
-		k.InParallel(joining, node.MarkEstablished), // last: until then, the same command resumes
-		phase.One(phase.Phase{Name: "verify", Gate: []phase.Check{gate.AllMastersVote(k.Session)}}),
-	}, lacks.Stages(k))
+	healthy := []phase.Check{gate.QuorumWhileJoining(k.Session, "before any change"), mastersStillMembers(k)}
+	return phase.List{}.
+		Step(node.Preflight(k, preflight.Options{Balancers: true, AddsIPv6: k.Admission().Has(gatekeeper.AddIPv6)})).
+		Append(node.OpenFirewalls(k)...).
+		Step(phase.Phase{Name: "agree", Gate: healthy}).
+		Append(k.InParallel(bare, node.MarkOwned)).
+		Append(phase.Together(k.InParallel(bare, node.InstallSoftware), phase.One(node.EnsureSecrets(k)))).
+		Append(node.PreflightAgain(k)...).
+		Append(phase.InParallel(joining, func(ih inventory.Host) phase.Phase { return node.Configure(k, ih) })).
+		Append(k.InParallel(joining, node.Images)).
+		Append(rejoin.CatchUp(k)...).
+		Append(phase.Together(k.InParallel(joining, node.PushSecrets), phase.One(node.ShareIdentity(k)))).
+		Append(k.InParallel(bare, node.MarkCAFingerprint)).
+		Append(rejoin.BothEndpoints(k)...).
+		Append(balancer.Stages(k)...).
+		Append(k.InParallel(joining, controlplane.Prepare)).
+		Append(k.InSequence(joining, controlplane.Join)).
+		Step(balancer.ReadmitAll(k.Session)).
+		Append(k.InParallel(joining, node.Labels)).
+		Append(k.InParallel(joining, node.MarkEstablished)). // last: until then, the same command resumes
+		Step(phase.Phase{Name: "verify", Gate: []phase.Check{gate.AllMastersVote(k.Session)}}).
+		Append(lacks.Stages(k)...)
 }
 
 // notApplied fails an apply that has only joined masters or repaired hosts, so that a pipeline does not take it for done.
@@ -101,6 +102,8 @@ func notApplied(k *node.Kit) phase.Phase {
 		Do: func(context.Context) error {
 			return fmt.Errorf("%s, but applied nothing else\nwhy: %s\nrun: %s, then this command again", did, limit.Text, next)
 		},
-		Explain: phase.Explains(phase.Change{Kind: phase.ChangeRun, Name: "another command", Text: "this one ends here, with all masters; then " + next.String()}),
+		Explain: phase.Explains(phase.Change{
+			Kind: phase.ChangeRun, Name: "another command", Text: "this one ends here, with all masters; then " + next.String(),
+		}),
 	}
 }

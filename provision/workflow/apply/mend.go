@@ -36,18 +36,19 @@ type repairs struct {
 }
 
 // before returns the repairs, and then the usual steps. What those refuse no longer finds the cluster unchanged.
-func (r repairs) before(usual []phase.Stage) []phase.Stage {
+func (r repairs) before(usual phase.List) phase.List {
 	if len(r.steps) == 0 {
 		return usual
 	}
-	for _, stage := range usual {
-		for _, p := range stage.Phases {
-			for i, check := range p.Gate {
-				p.Gate[i].Run = func(ctx context.Context) error { return afterRepairs(check.Run(ctx)) }
-			}
-		}
+	return phase.List{phase.Together(r.steps...)}.Append(phase.Wrap(usual, followingRepairs)...)
+}
+
+func followingRepairs(p phase.Phase) phase.Phase {
+	p.Gate = slices.Clone(p.Gate)
+	for i, check := range p.Gate {
+		p.Gate[i].Run = func(ctx context.Context) error { return afterRepairs(check.Run(ctx)) }
 	}
-	return append([]phase.Stage{phase.Together(r.steps...)}, usual...)
+	return p
 }
 
 func afterRepairs(err error) error {

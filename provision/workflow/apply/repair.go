@@ -57,36 +57,14 @@ func readNodes(ctx context.Context, k *node.Kit, hosts []inventory.Host) (map[st
 	return nodes, links, cmp.Or(listing.Wait(), err)
 }
 
-// repairEarly gives masters their Nodes, which later steps wait for, and workers the current CA,
-// before their markers name it. It needs the secrets.
-func repairEarly(k *node.Kit) []phase.Stage {
-	return slices.Concat(
-		ifAny(k.InSequence(where(k, k.Cluster.ControlPlanes(), needsNode), node.Repair)),
-		ifAny(k.InParallel(k.LeftBehind(), catchUpWithCA)),
-	)
-}
-
-// repairWorkers follows the balancers' setup, because kubelets register through them.
-func repairWorkers(k *node.Kit) []phase.Stage {
-	return ifAny(k.InParallel(where(k, k.Cluster.Workers(), needsNode), node.Repair))
-}
-
 // repairNetwork follows the joins, when every host has a Node.
-func repairNetwork(k *node.Kit) []phase.Stage {
+func repairNetwork(k *node.Kit) phase.Stage {
 	stale := where(k, k.Cluster.Nodes(), func(f node.HostFacts) bool { return f.RepairNetwork })
-	return ifAny(phase.InParallel(stale, func(ih inventory.Host) phase.Phase { return podnetwork.Repair(k.Session, ih) }))
+	return phase.InParallel(stale, func(ih inventory.Host) phase.Phase { return podnetwork.Repair(k.Session, ih) })
 }
 
 func needsNode(f node.HostFacts) bool { return f.RepairNode }
 
 func where(k *node.Kit, hosts []inventory.Host, match func(node.HostFacts) bool) []inventory.Host {
 	return slices.DeleteFunc(hosts, func(ih inventory.Host) bool { return !match(k.Facts[ih.Name]) })
-}
-
-// ifAny drops an empty stage, which would change the numbers of all later stages in a saved plan.
-func ifAny(s phase.Stage) []phase.Stage {
-	if len(s.Phases) == 0 {
-		return nil
-	}
-	return []phase.Stage{s}
 }

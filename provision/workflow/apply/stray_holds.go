@@ -10,9 +10,9 @@ import (
 )
 
 // liftStrayHolds lets the steps that follow start the daemons of a host that a repair has left stopped.
-func liftStrayHolds(k *node.Kit) []phase.Stage {
+func liftStrayHolds(k *node.Kit) phase.Stage {
 	held := slices.DeleteFunc(slices.Clone(k.Cluster.Spec.Hosts), func(ih inventory.Host) bool {
 		return !slices.Contains(k.Admission().StrayHolds, ih.Name)
 	})
-	return ifAny(phase.InParallel(held, func(ih inventory.Host) phase.Phase { return hold.Lift(k.Session, ih) }))
+	return phase.InParallel(held, func(ih inventory.Host) phase.Phase { return hold.Lift(k.Session, ih) })
 }

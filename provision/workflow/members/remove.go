@@ -27,10 +27,12 @@ import (
 // idempotent and resumes an interrupted run.
 func Remove(o RemoveOptions) session.Workflow {
 	o.DrainTimeout = cmp.Or(o.DrainTimeout, cordon.DefaultDrainTimeout)
-	return session.Workflow{Verb: "remove", Includes: func(ih inventory.Host) bool { return ih.Name == o.Host }, Open: func(_ context.Context, s *session.Session) (session.Job, error) {
+	leaves := func(ih inventory.Host) bool { return ih.Name == o.Host }
+	return session.Workflow{Verb: "remove", Includes: leaves, Open: func(_ context.Context, s *session.Session) (session.Job, error) {
 		r := &removal{current: &node.Kit{Session: s}, RemoveOptions: o}
 		leaving := inventory.NotIn(inventory.WithoutHost(s.Cluster, o.Host), s.Cluster.Spec.Hosts)
-		return session.Job{Without: leaving, KeepsMasters: onlyWorkers(leaving), Begin: r.begin, Stages: r.stages, Inputs: r.current.PlanInputs}, requireSurvivors(s, nil, nil)
+		job := session.Job{Without: leaving, KeepsMasters: onlyWorkers(leaving), Begin: r.begin, Stages: r.stages, Inputs: r.current.PlanInputs}
+		return job, requireSurvivors(s, nil, nil)
 	}}
 }
 
@@ -89,43 +91,44 @@ func (r *removal) refuseEmptiedMembers(v quorum.Verdict) error {
 		return nil
 	}
 	return &failure.ConflictError{
-		What: "etcd still counts hosts that have lost their files: " + strings.Join(emptied, ", "), Why: "they do not vote, so the cluster must be repaired first",
-		Run: "ha-install replace INVENTORY " + strings.Join(emptied, " "),
+		What: "etcd still counts hosts that have lost their files: " + strings.Join(emptied, ", "),
+		Why:  "they do not vote, so the cluster must be repaired first",
+		Run:  "ha-install replace INVENTORY " + strings.Join(emptied, " "),
 	}
 }
 
 func (r *removal) stages() []phase.Stage {
+	stages := phase.List{}.Step(r.rehearse()).Step(r.ready())
 	if r.leaving.Role == inventory.RoleWorker {
-		return []phase.Stage{
-			phase.One(r.rehearse()),
-			phase.One(r.ready()),
-			phase.Chain(r.drain(), r.awaitWorkloads()),
-			phase.One(r.clean()),
-			phase.One(r.deleteNode()),
-			phase.One(r.markRemoved()),
-			phase.One(verifyRemaining(r.remaining)),
-		}
+		return stages.
+			Append(phase.Chain(r.drain(), r.awaitWorkloads())).
+			Step(r.clean()).
+			Step(r.deleteNode()).
+			Step(r.markRemoved()).
+			Step(verifyRemaining(r.remaining))
 	}
-	stages := []phase.Stage{
-		phase.One(r.rehearse()),
-		phase.One(r.ready()),
-		phase.One(node.EnsureSecrets(r.remaining)),
-		phase.One(r.snapshot()),
-		phase.Chain(r.drain(), r.awaitWorkloads()),
+	return stages.
+		Step(node.EnsureSecrets(r.remaining)).
+		Step(r.snapshot()).
+		Append(phase.Chain(r.drain(), r.awaitWorkloads())).
+		Append(r.retireBalancer()...).
+		Append(rejoin.UpdateBalancers(r.remaining)...).
+		Step(r.removeMember()).
+		Step(r.clean()).
+		Step(r.deleteNode()).
+		Step(pruneCertSANs(r.remaining, r.current.Cluster)).
+		Step(r.markRemoved()).
+		Step(verifyRemaining(r.remaining))
+}
+
+// retireBalancer returns no stage if the leaving host can hold no VIP.
+func (r *removal) retireBalancer() phase.List {
+	switch s := r.current.Session; {
+	case s.Cluster.Balances(r.leaving):
+		return phase.List{}.Step(balancer.Retire(s, r.leaving, balancer.OneVIPHolder(r.remaining)))
+	case hold.HasKeepalived(s.Cluster, r.leaving): // it would take a former VIP once its peers forget it
+		own := slices.DeleteFunc(balancer.RetireFormer(s, s.Cluster).Phases, func(p phase.Phase) bool { return p.Host != r.leaving.Name })
+		return phase.List{{Phases: own, Parallel: true}}
 	}
-	if r.current.Cluster.Balances(r.leaving) {
-		stages = append(stages, phase.One(balancer.Retire(r.current.Session, r.leaving, balancer.OneVIPHolder(r.remaining))))
-	} else if hold.HasKeepalived(r.current.Cluster, r.leaving) { // it would take a former VIP once its peers forget it
-		retire := balancer.RetireFormer(r.current.Session, r.current.Cluster)
-		retire.Phases = slices.DeleteFunc(retire.Phases, func(p phase.Phase) bool { return p.Host != r.leaving.Name })
-		stages = append(stages, retire)
-	}
-	return append(append(stages, rejoin.UpdateBalancers(r.remaining)...),
-		phase.One(r.removeMember()),
-		phase.One(r.clean()),
-		phase.One(r.deleteNode()),
-		phase.One(pruneCertSANs(r.remaining, r.current.Cluster)),
-		phase.One(r.markRemoved()),
-		phase.One(verifyRemaining(r.remaining)),
-	)
+	return nil
 }

@@ -56,7 +56,8 @@ func (r *replacement) ready() phase.Phase {
 func describeQuorumAfter(names string, after quorum.Numbers) string {
 	text := fmt.Sprintf("without %s: %s", names, after)
 	if after.CanLose <= 0 {
-		text += "\nwarning: the cluster can lose no master, now or afterwards: add another one to the inventory as soon as you can, and run ha-install apply INVENTORY"
+		text += "\nwarning: the cluster can lose no master, now or afterwards: " +
+			"add another one to the inventory as soon as you can, and run ha-install apply INVENTORY"
 	}
 	return text
 }
@@ -66,15 +67,13 @@ func describeQuorumAfter(names string, after quorum.Numbers) string {
 func (r *replacement) reconfigureRemaining() []phase.Stage {
 	before := *r.target.Cluster
 	before.Spec.Hosts = slices.Concat(before.Spec.Hosts, r.Lost)
-	var balancers []phase.Stage
-	if !onlyWorkers(r.Lost)() { // a sick balancer must not keep a dead worker in the cluster, which apply would wait for
-		balancers = rejoin.UpdateBalancers(r.remaining)
-	}
-	return slices.Concat([]phase.Stage{phase.One(node.EnsureSecrets(r.remaining))}, balancers, []phase.Stage{
-		phase.One(spare.DespiteWebhooks(r.remaining.Session, pruneCertSANs(r.remaining, &before))),
-		phase.One(spare.DespiteWebhooks(r.remaining.Session, r.recordEnd())),
-		phase.One(r.verify()),
-	})
+	return phase.List{}.
+		Step(node.EnsureSecrets(r.remaining)).
+		// A sick balancer must not keep a dead worker in the cluster, which apply would wait for.
+		AppendWhen(!onlyWorkers(r.Lost)(), rejoin.UpdateBalancers(r.remaining)...).
+		Step(spare.DespiteWebhooks(r.remaining.Session, pruneCertSANs(r.remaining, &before))).
+		Step(spare.DespiteWebhooks(r.remaining.Session, r.recordEnd())).
+		Step(r.verify())
 }
 
 // verify asks nothing of the other nodes if only workers were lost. One of them may be sick, and apply repairs it

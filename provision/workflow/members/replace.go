@@ -193,8 +193,12 @@ func (r *replacement) requireLost(ctx context.Context, l *lostHost) error {
 	if l.etcdDown = !l.member.Healthy; l.etcdDown { // an etcd without data creates the directory, then exits
 		return nil
 	}
-	return &failure.ConflictError{What: l.Name + " is not lost: it answers, and has its etcd data", Why: fmt.Sprintf("its member %s is %s", l.member.ID, l.member.State),
-		Run: "nothing, if all is well; to rebuild it: ha-install remove INVENTORY " + l.Name + ", which moves its data aside, then apply to rejoin it"}
+	return &failure.ConflictError{
+		What: l.Name + " is not lost: it answers, and has its etcd data",
+		Why:  fmt.Sprintf("its member %s is %s", l.member.ID, l.member.State),
+		Run: "nothing, if all is well; to rebuild it: ha-install remove INVENTORY " + l.Name +
+			", which moves its data aside, then apply to rejoin it",
+	}
 }
 
 // removalStages returns the stages that run before any replacement joins.
@@ -217,18 +221,14 @@ func (r *replacement) removalStages() []phase.Stage {
 	if len(r.With) == 0 {
 		ready = r.ready()
 	}
-	proofs := phase.InParallel(sick, r.confirmEtcdDown) // in parallel: each takes two minutes
-	if len(dead) > 0 {
-		proofs.Phases = append(proofs.Phases, r.confirmDead(dead))
-	}
-	return []phase.Stage{
-		phase.One(rehearse.Phase(r.remaining.Session, rehearse.Work{})), // a repair: it only warns
-		phase.One(ready),
-		proofs,
-		phase.One(r.snapshot()),
-		phase.One(spare.DespiteWebhooks(r.remaining.Session, r.recordStart())),
-		phase.InSequence(append(back, r.uncleaned...), r.fence),
-		phase.InSequence(r.lost, r.removeLost),
-		phase.InSequence(slices.Concat(r.lost, r.uncleaned), r.deleteNode),
-	}
+	proofs := phase.List{phase.InParallel(sick, r.confirmEtcdDown)}.StepWhen(len(dead) > 0, r.confirmDead(dead))
+	return phase.List{}.
+		Step(rehearse.Phase(r.remaining.Session, rehearse.Work{})). // a repair: it only warns
+		Step(ready).
+		Append(phase.Together(proofs...)). // each takes two minutes
+		Step(r.snapshot()).
+		Step(spare.DespiteWebhooks(r.remaining.Session, r.recordStart())).
+		Append(phase.InSequence(append(back, r.uncleaned...), r.fence)).
+		Append(phase.InSequence(r.lost, r.removeLost)).
+		Append(phase.InSequence(slices.Concat(r.lost, r.uncleaned), r.deleteNode))
 }

@@ -39,13 +39,8 @@ func (rc *recovery) rebuild(ctx context.Context, run *phase.Runner) error {
 	if err := r.Begin(ctx); err != nil {
 		return err
 	}
-	stages := r.Stages()
-	if rc.moved { // migrate addresses ends with both, once the pod network has the new addresses
-		stages = slices.DeleteFunc(stages, func(s phase.Stage) bool {
-			return len(s.Phases) == 1 && (s.Phases[0].Name == "report" || s.Phases[0].Name == "verify-pods")
-		})
-	}
-	return run.Run(ctx, stages)
+	r.CallerFinishes = rc.moved // migrate addresses does, once the pod network has the new addresses
+	return run.Run(ctx, r.Stages())
 }
 
 // participates reports whether a host takes part in the rebuild. A master does if it is
@@ -86,8 +81,8 @@ func (rc *recovery) restoreFromSource(source etcddata.Source, o restore.Options)
 	here := rc.Only(rc.participates)
 	r := &restore.InPlace{
 		Rebuild: &etcddata.Rebuild{Kit: &node.Kit{Session: here}, Source: source},
-		Options: o, Verb: "recover", FullCluster: rc.fullInventory, SourceIsCurrent: rc.way == WaySurvivor, Lost: rc.Lost, Outside: rc.outside, BeforeStop: rc.fenceOldCluster,
-		Repaired: rc.withoutProgram,
+		Options: o, Verb: "recover", FullCluster: rc.fullInventory, SourceIsCurrent: rc.way == WaySurvivor,
+		Lost: rc.Lost, Outside: rc.outside, BeforeStop: rc.fenceOldCluster, Repaired: rc.withoutProgram,
 	}
 	if len(rc.facts.excluded) > 0 {
 		r.PartialResume, r.BeforeStop = rc.note, rc.fenceExcluded
@@ -124,7 +119,9 @@ func (rc *recovery) noSurvivorAdvice() string {
 	if rc.facts.backup == "" {
 		return "nothing was rebuilt, and all data is unchanged; there is no intact backup"
 	}
-	return fmt.Sprintf("nothing was rebuilt, and all data is unchanged\nto abandon that data: --way backup rebuilds the cluster from %s and loses all writes after %s", rc.facts.backup, rc.best.Time.UTC().Format(time.DateTime+"Z"))
+	return fmt.Sprintf("nothing was rebuilt, and all data is unchanged\n"+
+		"to abandon that data: --way backup rebuilds the cluster from %s and loses all writes after %s",
+		rc.facts.backup, rc.best.Time.UTC().Format(time.DateTime+"Z"))
 }
 
 // predictRestore returns the restore to plan. If the snapshot does not exist yet, it uses the

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"slices"
 	"strings"
 
 	"github.com/ha-install/ha-install/inventory"
@@ -240,12 +239,31 @@ func (rc *recovery) preview(ctx context.Context) ([]phase.Stage, error) {
 	if rc.planned != nil {
 		*rc.planned = rc.way
 	}
-	var stages []phase.Stage
+	way, err := rc.previewWay(ctx)
+	if err != nil {
+		return nil, err
+	}
+	bare := rc.facts.names(func(m recoveryMaster) bool { return m.bare || m.returned })
+	join := phase.Phase{
+		Name: "apply", Do: func(context.Context) error { return session.ErrReadOnly },
+		Explain: phase.Explains(phase.Change{
+			Kind: phase.ChangeMembership, Name: strings.Join(bare, ", "),
+			Text: "join, by all that ha-install apply does",
+		}),
+	}
+	return phase.List{}.
+		Append(rc.repairSoftware()...).
+		Append(way...).
+		Append(rc.abandonIfQuorate()...).
+		StepWhen(len(bare) > 0 && len(rc.facts.excluded) == 0, join), nil
+}
+
+func (rc *recovery) previewWay(ctx context.Context) ([]phase.Stage, error) {
 	switch rc.way {
 	case WayBringBack:
-		stages = append(rc.bringBack(), rc.awaitQuorum("brought back")...)
+		return append(rc.bringBack(), rc.awaitQuorum("brought back")...), nil
 	case WayClean:
-		stages = rc.resetReturned()
+		return rc.resetReturned(), nil
 	case WaySurvivor, WayBackup, WayFinish:
 		r, err := rc.predictRestore(ctx)
 		if err != nil {
@@ -254,25 +272,15 @@ func (rc *recovery) preview(ctx context.Context) ([]phase.Stage, error) {
 		if err := r.Begin(ctx); err != nil {
 			return nil, err
 		}
-		if rc.way == WaySurvivor {
-			stages = slices.Concat(
-				rc.restartUnresponsive(),
-				rc.takeOfflineSnapshots(),
-				[]phase.Stage{phase.One(rc.snapshotSurvivor(new(snapshot.Kept)))},
-				rc.removeOfflineSnapshots(),
-			)
+		if rc.way != WaySurvivor {
+			return r.Stages(), nil
 		}
-		stages = append(stages, r.Stages()...)
+		return phase.List{}.
+			Append(rc.restartUnresponsive()...).
+			Append(rc.takeOfflineSnapshots()...).
+			Step(rc.snapshotSurvivor(new(snapshot.Kept))).
+			Append(rc.removeOfflineSnapshots()...).
+			Append(r.Stages()...), nil
 	}
-	stages = slices.Concat(rc.repairSoftware(), stages, rc.abandonIfQuorate())
-	if bare := rc.facts.names(func(m recoveryMaster) bool { return m.bare || m.returned }); len(bare) > 0 && len(rc.facts.excluded) == 0 {
-		stages = append(stages, phase.One(phase.Phase{
-			Name: "apply", Do: func(context.Context) error { return session.ErrReadOnly },
-			Explain: phase.Explains(phase.Change{
-				Kind: phase.ChangeMembership, Name: strings.Join(bare, ", "),
-				Text: "join, by all that ha-install apply does",
-			}),
-		}))
-	}
-	return stages, nil
+	return nil, nil
 }

@@ -23,11 +23,12 @@ func (rc *recovery) resetReturned() []phase.Stage {
 			returned = append(returned, ih)
 		}
 	}
-	stages := []phase.Stage{phase.One(phase.Phase{Name: "quorum", Gate: []phase.Check{rc.newClusterHasQuorum(returned)}})}
-	if len(returned) > 0 && rc.Cluster.RunsHAProxy(returned[0]) { // without the marker, preflight would take it for a stranger's
-		stages = append(stages, rc.InParallel(returned, balancer.Reset))
-	}
-	return append(stages, rc.InParallel(returned, node.Reset), rc.InParallel(returned, node.Unmark))
+	balances := len(returned) > 0 && rc.Cluster.RunsHAProxy(returned[0])
+	return phase.List{}.
+		Step(phase.Phase{Name: "quorum", Gate: []phase.Check{rc.newClusterHasQuorum(returned)}}).
+		AppendWhen(balances, rc.InParallel(returned, balancer.Reset)). // without the marker, preflight would take it for a stranger's
+		Append(rc.InParallel(returned, node.Reset)).
+		Append(rc.InParallel(returned, node.Unmark))
 }
 
 // newClusterHasQuorum verifies the rebuilt cluster's quorum, ignoring the returned masters.

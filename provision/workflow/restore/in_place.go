@@ -45,6 +45,7 @@ type InPlace struct {
 	Lost            []string                     // hosts that the operator declared lost
 	Repaired        []string                     // masters that get a missing program back first
 	BeforeStop      func(*InPlace) []phase.Stage // stages to run before anything stops; may be nil
+	CallerFinishes  bool                         // the caller reports, and verifies the pods
 
 	sourceOnMaster bool                   // a master has the snapshot, so this machine need not send it
 	objects        *session.ObjectChanges // only in a plan

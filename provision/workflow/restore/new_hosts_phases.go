@@ -31,39 +31,44 @@ import (
 
 // installStages lists the steps of an install, with those of the restore in between.
 func (r *newHostsRestore) installStages() []phase.Stage {
-	return afterBypass(spare.WatchingVerify(r.Session, apply.Stages(r.Kit, apply.Hooks{
-		AfterMarking: r.startStages(),
-		BeforeInit:   r.seedStages(),
-		WrapInit:     r.wrapInit,
-		BeforeJoin:   r.beforeJoinStages(),
-		Last:         r.finishStages(),
-		Lacks:        r.lacks,
-	})))
+	hooks := apply.Hooks{
+		AfterMarking: phase.List{}.
+			// The note blocks other installs until the restore finishes or reset removes it.
+			Append(phase.InParallel(r.Cluster.ControlPlanes(), r.RecordStart)).
+			// An earlier run may have deleted the seed's Node, and every step on a running master waits for its Node.
+			AppendWhen(r.Note.InitDone, r.detachStages()...),
+		BeforeInit: phase.List{}.
+			Step(r.Push(r.seed())).
+			Step(r.unpackOnSeed()).
+			Step(r.swapDataOnSeed()).
+			Append(r.freeSpaceStages()...),
+		Init:       new(r.initOnRestoredData()),
+		BeforeJoin: phase.List{}.AppendWhen(!r.Note.InitDone, r.detachStages()...),
+	}
+	stages := apply.Stages(r.Kit, r.lacks, hooks).
+		Step(afterClusterExists(r.tryControllers())).
+		Append(r.endBypassStages()...).
+		Append(rejoin.Records(r.Session, r.records)...).
+		Append(phase.InParallel(r.Cluster.ControlPlanes(), r.Finish)).
+		Step(r.report())
+	return phase.Wrap(spare.WatchingVerify(r.Session, stages), afterBypass)
 }
 
-// startStages writes the restore note on every master, after the ownership marker. The note
-// blocks other installs until the restore finishes or reset removes it.
-func (r *newHostsRestore) startStages() []phase.Stage {
-	return append([]phase.Stage{phase.InParallel(r.Cluster.ControlPlanes(), r.RecordStart)}, r.detachStages(r.Note.InitDone)...)
-}
-
-// seedStages restores the snapshot into the first member's data directory before etcd starts.
-func (r *newHostsRestore) seedStages() []phase.Stage {
-	unpack, exchange := r.Unpack(r.seed()), r.SwapData(r.seed())
-	unpack.Needs = append(unpack.Needs, r.etcdutlCompatible())
-	unpack.Explain = phase.Explains(phase.Change{
+// unpackOnSeed makes the first member's data from the snapshot, before etcd starts.
+func (r *newHostsRestore) unpackOnSeed() phase.Phase {
+	p := r.Unpack(r.seed())
+	p.Needs = append(p.Needs, r.etcdutlCompatible())
+	p.Explain = phase.Explains(phase.Change{
 		Kind: phase.ChangeRun, Name: "etcdutl",
 		Text: "makes the data of a first member of the snapshot: " + r.Note.Cluster,
 	})
-	exchange.Explain = phase.Explains(phase.Change{
-		Kind: phase.ChangeFile, Name: layout.EtcdMemberDir, New: true,
-		Text: "the data of the backup",
-	})
-	return append([]phase.Stage{
-		phase.One(r.Push(r.seed())),
-		phase.One(unpack),
-		phase.One(exchange),
-	}, r.freeSpaceStages()...)
+	return p
+}
+
+func (r *newHostsRestore) swapDataOnSeed() phase.Phase {
+	p := r.SwapData(r.seed())
+	p.Explain = phase.Explains(phase.Change{Kind: phase.ChangeFile, Name: layout.EtcdMemberDir, New: true, Text: "the data of the backup"})
+	return p
 }
 
 // etcdutlCompatible checks that the installed etcdutl can restore the backup.
@@ -73,10 +78,11 @@ func (r *newHostsRestore) etcdutlCompatible() phase.Check {
 	})
 }
 
-// wrapInit changes how apply's init phase detects completion. The backup already
+// initOnRestoredData is apply's init, with another way to detect completion. The backup already
 // contains the objects that kubeadm init creates last, so the restore note records instead
 // that init has finished for the new hosts and endpoint. An interrupted init runs again.
-func (r *newHostsRestore) wrapInit(p phase.Phase) phase.Phase {
+func (r *newHostsRestore) initOnRestoredData() phase.Phase {
+	p := controlplane.Init(r.Kit)
 	do := p.Do
 	p.Done = func(context.Context) (bool, error) { return r.Note.InitDone, nil }
 	p.Needs = append(p.Needs, r.NewDataInPlace(r.seed()))
@@ -95,19 +101,12 @@ func (r *newHostsRestore) wrapInit(p phase.Phase) phase.Phase {
 	return p
 }
 
-// beforeJoinStages ensures a new cluster ID and deletes the old Nodes before any host joins.
-func (r *newHostsRestore) beforeJoinStages() []phase.Stage {
-	return r.detachStages(!r.Note.InitDone)
-}
-
-// detachStages returns the stages that detach the cluster from the old hosts, if now is set.
-// They run first when an earlier run finished init. That run may have deleted the seed's
-// Node, and every step on a running master waits for its Node.
-func (r *newHostsRestore) detachStages(now bool) []phase.Stage {
-	if !now {
-		return nil
-	}
-	return slices.Concat([]phase.Stage{phase.One(r.verifyNewClusterID())}, r.bypassStages(), []phase.Stage{phase.One(r.deleteOldNodes())})
+// detachStages ensures a new cluster ID and deletes the old Nodes before any host joins.
+func (r *newHostsRestore) detachStages() phase.List {
+	return phase.List{}.
+		Step(r.verifyNewClusterID()).
+		Append(r.bypassStages()...).
+		Step(r.deleteOldNodes())
 }
 
 // verifyNewClusterID verifies that etcd serves the backup's data under a new cluster ID, so old
@@ -196,7 +195,8 @@ func (r *newHostsRestore) reregisterSeed(ctx context.Context, client *kube.Clien
 		if err := taints.Add(ctx, h); err != nil {
 			return err
 		}
-		err = r.runOnSeed(ctx, []string{"systemctl", "stop", "kubelet.service"}, kubehost.RemovePodNetworkCommand(), []string{"systemctl", "start", "kubelet.service"})
+		stop, start := []string{"systemctl", "stop", "kubelet.service"}, []string{"systemctl", "start", "kubelet.service"}
+		err = r.runOnSeed(ctx, stop, kubehost.RemovePodNetworkCommand(), start)
 	}
 	if err != nil {
 		return err
@@ -216,14 +216,6 @@ func (r *newHostsRestore) runOnSeed(ctx context.Context, commands ...[]string) e
 	return system.RunAll(ctx, r.On(r.seed().Name), commands...)
 }
 
-// finishStages verifies that controllers work, and marks the restore done on every master.
-func (r *newHostsRestore) finishStages() []phase.Stage {
-	return slices.Concat([]phase.Stage{phase.One(afterClusterExists(r.tryControllers()))}, r.endBypassStages(), rejoin.Records(r.Session, r.records), []phase.Stage{
-		phase.InParallel(r.Cluster.ControlPlanes(), r.Finish),
-		phase.One(r.report()),
-	})
-}
-
 // afterClusterExists makes a plan predict p instead of probing it while there is no cluster yet.
 func afterClusterExists(p phase.Phase) phase.Phase {
 	p.After = []string{"init", "join"}
@@ -240,10 +232,12 @@ func (r *newHostsRestore) report() phase.Phase {
 		n := r.Note
 		var b strings.Builder
 		fmt.Fprintf(&b, "restored  %s onto %s\nlost      %s\netcd      cluster %s, in the backup %s; revisions continue above %d",
-			r.Source.Dir, strings.Join(inventory.HostNames(r.Cluster.ControlPlanes()), ", "), n.Loss, n.After, clusterIDOrUnknown(r.Source.Manifest.ClusterID), n.Revision)
+			r.Source.Dir, strings.Join(inventory.HostNames(r.Cluster.ControlPlanes()), ", "), n.Loss,
+			n.After, clusterIDOrUnknown(r.Source.Manifest.ClusterID), n.Revision)
 		fmt.Fprintf(&b, "\nnodes     deleted the backup's Nodes: %s", strings.Join(slices.Sorted(maps.Keys(r.oldCluster.Nodes)), ", "))
 		if n.Manifest.Snapshot.Trial {
-			b.WriteString("\nnext      this is a trial: kubectl label namespace NAME ha-install.io/trial=run starts a workload, and ha-install reset INVENTORY ends it")
+			b.WriteString("\nnext      this is a trial: kubectl label namespace NAME ha-install.io/trial=run starts a workload, " +
+				"and ha-install reset INVENTORY ends it")
 		} else {
 			b.WriteString("\nnext      keep the old hosts off; ha-install kubeconfig INVENTORY for the new endpoint; ha-install backup create INVENTORY")
 		}

@@ -112,18 +112,28 @@ func (r *InPlace) verifyPods() phase.Phase {
 
 // renewNetwork has the pod network write again what the restore has taken from it.
 func (r *InPlace) renewNetwork() (stages []phase.Stage) {
-	pins := podnetwork.PinIPv6(r.Session)
-	for i, p := range pins {
-		pins[i].Done = func(ctx context.Context) (bool, error) {
-			if _, lacks := errors.AsType[*failure.ConflictError](r.WithAPI(r.familiesOfBackup)(ctx)); lacks { // verifyPods says so
-				return true, nil
-			}
-			return p.Done(ctx)
-		}
+	for _, p := range podnetwork.PinIPv6(r.Session) {
+		stages = append(stages, r.servedByEndpoint(r.ifBackupHasIPv6(p)))
 	}
-	for _, p := range append(pins, podnetwork.AfterRestore(r.Session)...) {
-		p.Gate = r.ifEndpoint(p.Gate...)
-		stages = append(stages, r.served(p))
+	for _, p := range podnetwork.AfterRestore(r.Session) {
+		stages = append(stages, r.servedByEndpoint(p))
 	}
 	return stages
+}
+
+func (r *InPlace) servedByEndpoint(p phase.Phase) phase.Stage {
+	p.Gate = r.ifEndpoint(p.Gate...)
+	return r.served(p)
+}
+
+// ifBackupHasIPv6 skips p if the backup has other address families than the inventory. verifyPods reports that.
+func (r *InPlace) ifBackupHasIPv6(p phase.Phase) phase.Phase {
+	done := p.Done
+	p.Done = func(ctx context.Context) (bool, error) {
+		if _, differ := errors.AsType[*failure.ConflictError](r.WithAPI(r.familiesOfBackup)(ctx)); differ {
+			return true, nil
+		}
+		return done(ctx)
+	}
+	return p
 }

@@ -2,11 +2,11 @@ package restore
 
 import (
 	"context"
-	"slices"
 
 	"github.com/ha-install/ha-install/inventory"
 	"github.com/ha-install/ha-install/provision/base/phase"
 	"github.com/ha-install/ha-install/provision/run/session"
+	"github.com/ha-install/ha-install/provision/step/balancer"
 	"github.com/ha-install/ha-install/provision/step/controlplane"
 	"github.com/ha-install/ha-install/provision/step/cordon"
 	"github.com/ha-install/ha-install/provision/step/node"
@@ -22,7 +22,7 @@ import (
 // already restored is skipped unless o.Again is set. It finishes without the hosts that fail, and
 // names them in its error; of the masters, only a minority that already has the new data may fail.
 func Workflow(o Options) session.Workflow {
-	return session.Workflow{Verb: "restore", CanSpare: spare.NotMaster, Open: func(ctx context.Context, s *session.Session) (session.Job, error) {
+	open := func(ctx context.Context, s *session.Session) (session.Job, error) {
 		bare, err := probeNewHosts(ctx, s)
 		if err != nil {
 			return session.Job{}, err
@@ -51,58 +51,56 @@ func Workflow(o Options) session.Workflow {
 			return r.objects
 		}
 		return session.Job{Hosts: r.Session, Begin: begin, Stages: r.Stages, Inputs: r.PlanInputs, Summary: r.summary, Objects: objects}, nil
-	}}
+	}
+	return session.Workflow{Verb: "restore", CanSpare: spare.NotMaster, Open: open}
 }
 
 // Stages lists the steps of the restore. Call Begin first.
 func (r *InPlace) Stages() []phase.Stage {
-	masters := r.Cluster.ControlPlanes()
 	if r.restored != nil {
-		return []phase.Stage{phase.One(r.alreadyRestored())}
+		return phase.List{}.StepWhen(!r.CallerFinishes, r.alreadyRestored())
 	}
-	var before []phase.Stage
+	masters := r.Cluster.ControlPlanes()
+	var beforeStop phase.List
 	if r.BeforeStop != nil {
-		before = r.BeforeStop(r)
+		beforeStop = r.BeforeStop(r)
 	}
-	if r.PartialResume == nil { // else the interrupted run has done it, and the absent masters are members
-		before = append(before, r.updateLocalBalancers()...)
-	}
-	return slices.Concat([]phase.Stage{
-		phase.One(r.backupCurrentData()),
-	}, r.addFormerKeys(), []phase.Stage{
-		phase.InParallel(masters, r.RecordStart),
-	}, r.PushAll(), []phase.Stage{
-		phase.InParallel(masters, r.Unpack),
-		// Until here nothing has stopped.
-	}, before, []phase.Stage{
-		phase.InParallel(masters, r.Stop),
-		phase.InParallel(masters, r.SwapData),
-		phase.InParallel(masters, r.startEtcd),
-		phase.One(spare.Watching(r.Session, r.VerifyNewQuorum())),
-		phase.One(spare.Watching(r.Session, r.ReclaimSpace())),
-		phase.One(spare.Watching(r.Session, r.VerifyWrites())),
-		phase.InParallel(masters, func(ih inventory.Host) phase.Phase { return r.unlessSick(ih, r.StartAPI(ih)) }),
-	}, r.kubeletAccessStages(), []phase.Stage{
-		phase.One(afterAPIStart(spare.DespiteWebhooks(r.Session, r.ClearLeaderLeases()))),
-		phase.One(afterAPIStart(spare.DespiteWebhooks(r.Session, repoint.Restored(r.Session)))),
-		phase.InParallel(masters, r.repairMaster), // it must have its taints before a scheduler runs
-		phase.InParallel(masters, func(ih inventory.Host) phase.Phase { return r.unlessSick(ih, r.StartControllers(ih)) }),
-		phase.InParallel(r.Cluster.Workers(), r.restartKubelet),
-		phase.One(r.checkBalancers()),
-		r.served(r.markMissed()),
-		phase.One(afterAPIStart(cordon.LiftStale(r.Session))),
-		phase.One(afterAPIStart(spare.Watching(r.Session, r.readmit()))),
-		phase.InParallel(r.Cluster.Nodes(), r.repairNetwork),
-	}, r.renewNetwork(), []phase.Stage{
-		r.served(controlplane.StoreClusterStateExisting(r.Session)),
-		r.served(node.DeleteLeftoverTokens(r.Session)),
-		r.served(r.dns.Begin(r.Session)), // the backup may be older than the DaemonSet
-		phase.One(r.thenEndBypass(spare.Watching(r.Session, r.withoutDeadWebhooks(r.tryControllers())))),
-		phase.One(r.verifyRestored()),
-		phase.InParallel(masters, r.Finish),
-		phase.One(r.report()),
-		phase.One(r.verifyPods()),
-	})
+	return phase.List{}.
+		Step(r.backupCurrentData()).
+		Append(r.addFormerKeys()...).
+		Append(phase.InParallel(masters, r.RecordStart)).
+		Append(r.PushAll()...).
+		Append(phase.InParallel(masters, r.Unpack)). // until here nothing has stopped
+		Append(beforeStop...).
+		// In a partial resume, the interrupted run has done it, and the absent masters are members.
+		AppendWhen(r.PartialResume == nil, phase.Wrap(balancer.UpdateLocal(r.Kit), r.despiteSickHAProxy)...).
+		Append(phase.InParallel(masters, r.Stop)).
+		Append(phase.InParallel(masters, r.SwapData)).
+		Append(phase.InParallel(masters, r.startEtcd)).
+		Step(spare.Watching(r.Session, r.VerifyNewQuorum())).
+		Step(spare.Watching(r.Session, r.ReclaimSpace())).
+		Step(spare.Watching(r.Session, r.VerifyWrites())).
+		Append(phase.InParallel(masters, func(ih inventory.Host) phase.Phase { return r.unlessSick(ih, r.StartAPI(ih)) })).
+		Append(r.kubeletAccessStages()...).
+		Step(afterAPIStart(spare.DespiteWebhooks(r.Session, r.ClearLeaderLeases()))).
+		Step(afterAPIStart(spare.DespiteWebhooks(r.Session, repoint.Restored(r.Session)))).
+		Append(phase.InParallel(masters, r.repairMaster)). // it must have its taints before a scheduler runs
+		Append(phase.InParallel(masters, func(ih inventory.Host) phase.Phase { return r.unlessSick(ih, r.StartControllers(ih)) })).
+		Append(phase.InParallel(r.Cluster.Workers(), r.restartKubelet)).
+		Step(r.checkBalancers()).
+		Append(r.served(r.markMissed())).
+		Step(afterAPIStart(cordon.LiftStale(r.Session))).
+		Step(afterAPIStart(spare.Watching(r.Session, r.readmit()))).
+		Append(phase.InParallel(r.Cluster.Nodes(), r.repairNetwork)).
+		Append(r.renewNetwork()...).
+		Append(r.served(controlplane.StoreClusterStateExisting(r.Session))).
+		Append(r.served(node.DeleteLeftoverTokens(r.Session))).
+		Append(r.served(r.dns.Begin(r.Session))). // the backup may be older than the DaemonSet
+		Step(r.thenEndBypass(spare.Watching(r.Session, r.withoutDeadWebhooks(r.tryControllers())))).
+		Step(r.verifyRestored()).
+		Append(phase.InParallel(masters, r.Finish)).
+		StepWhen(!r.CallerFinishes, r.report()).
+		StepWhen(!r.CallerFinishes, r.verifyPods())
 }
 
 // afterAPIStart makes a plan report p as unknown while the API servers have yet to start.

@@ -18,7 +18,6 @@ import (
 	"github.com/ha-install/ha-install/provision/kube"
 	"github.com/ha-install/ha-install/provision/run/session"
 	"github.com/ha-install/ha-install/provision/run/state"
-	"github.com/ha-install/ha-install/provision/step/balancer"
 	"github.com/ha-install/ha-install/provision/step/node"
 	"github.com/ha-install/ha-install/provision/step/spare"
 	"github.com/ha-install/ha-install/templates/timing"
@@ -42,7 +41,8 @@ func (r *InPlace) requireSoundMasters(ctx context.Context) error {
 		case r.Resumed:
 			refusal.Run = "ha-install recover INVENTORY, which ends the restore without " + name
 		case r.Verb != "restore":
-			refusal.Run = "repair that on " + name + ", then the same command again. If another master has the data, you can power off " + name + " instead, and name it in --lost"
+			refusal.Run = "repair that on " + name + ", then the same command again. " +
+				"If another master has the data, you can power off " + name + " instead, and name it in --lost"
 		case r.etcdBefore.State.HasQuorum():
 			refusal.Run = "ha-install status INVENTORY, which names the repair of " + name + "; then the same command again"
 		default:
@@ -117,26 +117,22 @@ func (r *InPlace) markMissed() phase.Phase {
 	})
 }
 
-// updateLocalBalancers lets a master take part whose HAProxy cannot run. checkBalancers reports that.
-func (r *InPlace) updateLocalBalancers() []phase.Stage {
-	stages := balancer.UpdateLocal(r.Kit)
-	for _, stage := range stages {
-		for i, p := range stage.Phases {
-			ih, _ := r.Cluster.HostByName(p.Host)
-			if spare.NotMaster(ih) || p.Do == nil {
-				continue
-			}
-			stage.Phases[i].Do = func(ctx context.Context) error {
-				err := p.Do(ctx)
-				if err != nil && len(spare.SickBalancers(ctx, r.Session, []inventory.Host{ih})) > 0 {
-					phase.Tell(ctx, "warning: "+err.Error())
-					return nil
-				}
-				return err
-			}
-		}
+// despiteSickHAProxy lets a master take part whose local balancer cannot run. checkBalancers reports that.
+func (r *InPlace) despiteSickHAProxy(p phase.Phase) phase.Phase {
+	ih, _ := r.Cluster.HostByName(p.Host)
+	update := p.Do
+	if spare.NotMaster(ih) || update == nil {
+		return p
 	}
-	return stages
+	p.Do = func(ctx context.Context) error {
+		err := update(ctx)
+		if err != nil && len(spare.SickBalancers(ctx, r.Session, []inventory.Host{ih})) > 0 {
+			phase.Tell(ctx, "warning: "+err.Error())
+			return nil
+		}
+		return err
+	}
+	return p
 }
 
 // balancerFaults is what the run has found of the balancers once the API servers were back.

@@ -37,9 +37,10 @@ func (r *newHostsRestore) bypass(ctx context.Context) error {
 			own = append(own, o.GetNamespace())
 		}
 	}
-	return phase.Wait(ctx, phase.Check{Name: "the webhooks to spare the restore", Every: 250 * time.Millisecond, Run: r.WithAPIOf(r.seed(), func(ctx context.Context, client *kube.Client) error {
+	bypassAll := r.WithAPIOf(r.seed(), func(ctx context.Context, client *kube.Client) error {
 		return errors.Join(admission.BypassAll(ctx, client, own), ctx.Err())
-	})})
+	})
+	return phase.Wait(ctx, phase.Check{Name: "the webhooks to spare the restore", Every: 250 * time.Millisecond, Run: bypassAll})
 }
 
 // bypassingWebhooks runs kubeadm init, which starts the API server and then writes to it at once. It
@@ -86,17 +87,13 @@ func (r *newHostsRestore) bypassed(ctx context.Context) bool {
 	return err == nil && all
 }
 
-// afterBypass makes the phases that write to the API wait for the bypass too. A plan would otherwise
-// try their writes as dry runs, which a webhook without a pod rejects.
-func afterBypass(stages []phase.Stage) []phase.Stage {
-	for _, stage := range stages {
-		for i := range stage.Phases {
-			if p := &stage.Phases[i]; p.Host == "" && slices.Contains(p.After, "init") {
-				p.After = append(slices.Clone(p.After), bypassPhase)
-			}
-		}
+// afterBypass makes a phase that writes to the API wait for the bypass too. A plan would otherwise
+// try its writes as dry runs, which a webhook without a pod rejects.
+func afterBypass(p phase.Phase) phase.Phase {
+	if p.Host == "" && slices.Contains(p.After, "init") {
+		p.After = append(slices.Clone(p.After), bypassPhase)
 	}
-	return stages
+	return p
 }
 
 // endBypassStages wait for the webhooks' pods first, because a webhook may intercept its own.

@@ -60,43 +60,44 @@ func Workflow(o Options) session.Workflow {
 // requireRestartable fails if the nodes would not start again, or could not be checked afterwards.
 func requireRestartable(ctx context.Context, k *node.Kit, nodes []inventory.Host) error {
 	joined := slices.DeleteFunc(k.Cluster.ControlPlanes(), func(ih inventory.Host) bool { return !k.Facts[ih.Name].Marker.Established })
-	if err := phase.Join(k.RequireTunnels(ctx, nodes), status.RequireWholeCertificates(ctx, k.Session, joined, nil, status.ToStart|status.ToAskAPI)); err != nil {
+	if err := phase.Join(k.RequireTunnels(ctx, nodes),
+		status.RequireWholeCertificates(ctx, k.Session, joined, nil, status.ToStart|status.ToAskAPI)); err != nil {
 		return err
 	}
 	return controlplane.AwaitOnlyMaster(ctx, k.Session)
 }
 
 func (r *rotation) begin() []phase.Stage {
-	c := r.Cluster
-	return slices.Concat([]phase.Stage{
-		phase.One(rehearse.Phase(r.Session, rehearse.Work{Ready: r.mustBeReady, ConfigMaps: true, Daemons: r.ownDaemons()})),
-		phase.InSequence(c.ControlPlanes(), r.record),
-		phase.InParallel(c.ControlPlanes(), r.keepOldFiles),
-	}, r.restarts, r.restartWorkers(), []phase.Stage{
-		phase.One(r.awaitPublished()),
-		r.restartOwnPods(),
-		phase.One(controlplane.Verify(r.Kit)),
-		phase.One(r.advise(nextSteps)),
-	})
+	return phase.List{}.
+		Step(rehearse.Phase(r.Session, rehearse.Work{Ready: r.mustBeReady, ConfigMaps: true, Daemons: r.ownDaemons()})).
+		Append(phase.InSequence(r.Cluster.ControlPlanes(), r.record)).
+		Append(phase.InParallel(r.Cluster.ControlPlanes(), r.keepOldFiles)).
+		Append(r.restarts...).
+		Append(inBatches(r.Cluster.Workers(), r.restartKubelet)...).
+		Step(r.awaitPublished()).
+		Append(r.restartOwnPods()).
+		Step(controlplane.Verify(r.Kit)).
+		Step(r.advise(nextSteps))
 }
 
 func (r *rotation) finish() []phase.Stage {
 	c := r.Cluster
-	return slices.Concat([]phase.Stage{
-		phase.One(rehearse.Phase(r.Session, r.finishWork())),
-		phase.InSequence(c.ControlPlanes(), r.record),
+	return phase.List{}.
+		Step(rehearse.Phase(r.Session, r.finishWork())).
+		Append(phase.InSequence(c.ControlPlanes(), r.record)).
 		// All at once, and without a restart: other verbs refuse masters whose sets differ.
-		phase.InParallel(c.ControlPlanes(), r.installCAs),
-		phase.InParallel(c.Spec.Hosts, r.mark),
-		balancer.Update(r.Kit, c.Balancers()),
+		Append(phase.InParallel(c.ControlPlanes(), r.installCAs)).
+		Append(phase.InParallel(c.Spec.Hosts, r.mark)).
+		Append(balancer.Update(r.Kit, c.Balancers())).
+		Append(inBatches(c.Workers(), r.restartKubelet)...).
 		// The masters come last: once restarted, they serve certificates that the old CA does not verify.
-	}, r.restartWorkers(), r.restarts, r.dropKubeletBridges(), []phase.Stage{
-		phase.One(r.awaitPublished()),
-		phase.One(r.forgetOldCAs()),
-		phase.One(controlplane.Verify(r.Kit)),
-		phase.InParallel(c.ControlPlanes(), r.tidy),
-		phase.One(r.advise(lastSteps)),
-	})
+		Append(r.restarts...).
+		Append(inBatches(c.Nodes(), r.dropKubeletBridge)...).
+		Step(r.awaitPublished()).
+		Step(r.forgetOldCAs()).
+		Step(controlplane.Verify(r.Kit)).
+		Append(phase.InParallel(c.ControlPlanes(), r.tidy)).
+		Step(r.advise(lastSteps))
 }
 
 // finishWork asks nothing of a cluster whose finish was interrupted: only the finish makes it whole.
@@ -109,14 +110,6 @@ func (r *rotation) finishWork() rehearse.Work {
 
 // workersAtOnce bounds how many kubelets restart together. Their pods keep running.
 const workersAtOnce = 10
-
-func (r *rotation) restartWorkers() []phase.Stage {
-	return inBatches(r.Cluster.Workers(), r.restartKubelet)
-}
-
-func (r *rotation) dropKubeletBridges() []phase.Stage {
-	return inBatches(r.Cluster.Nodes(), r.dropKubeletBridge)
-}
 
 func inBatches(hosts []inventory.Host, step func(inventory.Host) phase.Phase) (stages []phase.Stage) {
 	for batch := range slices.Chunk(hosts, workersAtOnce) {

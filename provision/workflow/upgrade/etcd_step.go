@@ -29,23 +29,23 @@ const etcdStepPhase = "etcd-step"
 func (u *clusterUpgrade) etcdStepStages() (stages []phase.Stage) {
 	for _, ih := range u.etcdStep.masters {
 		turn := u.stepEtcd(ih).Phases(u.Kit)
-		stages = append(stages, phase.Stage{Phases: slices.Concat(
-			ofEtcdStep(u.hookPhases("before-host", u.Before, ih)...),
-			turn[:1],
-			ofEtcdStep(turn[1:]...),
-			ofEtcdStep(u.hookPhases("after-host", u.After, ih)...),
-			[]phase.Phase{u.finishEtcdStep(ih)},
-		)})
+		stages = append(stages, phase.Stage{}.
+			Then(ofEtcdStep(u.hookPhases("before-host", u.Before, ih))...).
+			Then(turn[0]).
+			Then(ofEtcdStep(turn[1:])...).
+			Then(ofEtcdStep(u.hookPhases("after-host", u.After, ih))...).
+			Then(u.finishEtcdStep(ih)))
 	}
 	return stages
 }
 
 // ofEtcdStep renames phases that the same master runs again later, to keep their IDs unique.
-func ofEtcdStep(phases ...phase.Phase) []phase.Phase {
-	for i := range phases {
-		phases[i].Name = etcdStepPhase + "-" + phases[i].Name
+func ofEtcdStep(phases []phase.Phase) (renamed []phase.Phase) {
+	for _, p := range phases {
+		p.Name = etcdStepPhase + "-" + p.Name
+		renamed = append(renamed, p)
 	}
-	return phases
+	return renamed
 }
 
 // abandonedEtcdSteps removes the markers of an interrupted upgrade to another target.
@@ -80,7 +80,8 @@ func (u *clusterUpgrade) stepEtcd(ih inventory.Host) controlplane.Turn {
 			d := quorum.Project(u.plannedEtcd(ctx), gate.MemberRestart(ih))
 			versions := versionChange(u.nodes[ih.Name].manifests["etcd"], tagOf(u.etcdStep.image))
 			return append(balancer.ExplainDrain(u.Session, ih),
-				phase.Change{Kind: phase.ChangeRestart, Name: "etcd", Text: versions + ", which the next minor of etcd requires", Figures: gate.QuorumFigures(d.Before, d.After)},
+				phase.Change{Kind: phase.ChangeRestart, Name: "etcd", Text: versions + ", which the next minor of etcd requires",
+					Figures: gate.QuorumFigures(d.Before, d.After)},
 				phase.Change{Kind: phase.ChangeRestart, Name: "the other control plane components and the kubelet", Text: "unchanged; pods keep running"},
 			), nil
 		},

@@ -40,7 +40,7 @@ func (u *clusterUpgrade) hookPhases(name string, program func(context.Context, s
 func (u *clusterUpgrade) hookStage(name string, hook func(context.Context, string) error, hosts []inventory.Host) phase.Stage {
 	var s phase.Stage
 	for _, ih := range hosts {
-		s.Phases = append(s.Phases, u.hookPhases(name, hook, ih)...)
+		s = s.Then(u.hookPhases(name, hook, ih)...)
 	}
 	return s
 }

@@ -31,28 +31,30 @@ const emulationFlag = "--emulated-version="
 
 // emulatingStages lists the steps of a reversible upgrade.
 func (u *clusterUpgrade) emulatingStages() []phase.Stage {
-	masters := u.Cluster.ControlPlanes()
-	backup := u.backup()
-	backup.Done = func(context.Context) (bool, error) { return len(u.emulating()) > 0, nil }
-	return slices.Concat([]phase.Stage{
-		phase.One(node.Preflight(u.Kit, preflight.Options{})),
-		phase.One(u.rehearse()),
-		phase.One(phase.Phase{Name: "ready", Gate: []phase.Check{u.noRemovedAPIsInUse()}, GateTimeout: timing.RestartTimeout}),
-		phase.InSequence(masters, u.importImages),
-		phase.One(backup),
-	}, u.restarts, []phase.Stage{
-		phase.One(controlplane.Verify(u.Kit)),
-	})
+	return phase.List{}.
+		Step(node.Preflight(u.Kit, preflight.Options{})).
+		Step(u.rehearse()).
+		Step(phase.Phase{Name: "ready", Gate: []phase.Check{u.noRemovedAPIsInUse()}, GateTimeout: timing.RestartTimeout}).
+		Append(phase.InSequence(u.Cluster.ControlPlanes(), u.importImages)).
+		Step(u.backupBeforeEmulation()).
+		Append(u.restarts...).
+		Step(controlplane.Verify(u.Kit))
+}
+
+// backupBeforeEmulation is done once a master emulates.
+func (u *clusterUpgrade) backupBeforeEmulation() phase.Phase {
+	p := u.backup()
+	p.Done = func(context.Context) (bool, error) { return len(u.emulating()) > 0, nil }
+	return p
 }
 
 // backStages lists the steps back from a reversible upgrade.
 func (u *clusterUpgrade) backStages() []phase.Stage {
-	return slices.Concat([]phase.Stage{
-		phase.One(u.rehearse()),
-		phase.InSequence(u.Cluster.ControlPlanes(), u.importImages), // a kubelet may have deleted the unused ones
-	}, u.restarts, []phase.Stage{
-		phase.One(controlplane.Verify(u.Kit)),
-	})
+	return phase.List{}.
+		Step(u.rehearse()).
+		Append(phase.InSequence(u.Cluster.ControlPlanes(), u.importImages)). // a kubelet may have deleted the unused ones
+		Append(u.restarts...).
+		Step(controlplane.Verify(u.Kit))
 }
 
 // emulating returns the masters that run a newer release than they act as.
@@ -64,7 +66,8 @@ func (u *clusterUpgrade) emulating() []inventory.Host {
 // that they act as now.
 func (u *clusterUpgrade) planRestarts(ctx context.Context) (err error) {
 	to := u.Cluster.Spec.Kubernetes.Version
-	files, err := session.Gather(ctx, u.Session, u.Cluster.ControlPlanes(), func(ctx context.Context, ih inventory.Host, h host.Host) (all []host.File, _ error) {
+	masters := u.Cluster.ControlPlanes()
+	files, err := session.Gather(ctx, u.Session, masters, func(ctx context.Context, ih inventory.Host, h host.Host) (all []host.File, _ error) {
 		for _, component := range kube.Components {
 			if component == "etcd" {
 				continue

@@ -35,91 +35,78 @@ func Workflow(o Options) session.Workflow {
 
 // stages lists the steps from the running cluster to a verified, upgraded one.
 func (u *clusterUpgrade) stages() []phase.Stage {
-	return slices.Concat(
-		u.checkAndPrepare(),
-		u.etcdStepStages(),
-		u.masterStages(),
-		u.abandonedEtcdSteps(),
-		u.addonsAndConfig(),
-		[]phase.Stage{phase.InSequence(u.balancers, u.upgradePackages)},
-		u.workerStages(),
-		u.cleanUpAndVerify(),
-		u.adviseCatchUp(),
-	)
+	return u.checkAndPrepare().
+		Append(u.etcdStepStages()...).
+		Append(u.masterStages()...).
+		Append(u.abandonedEtcdSteps()...).
+		Step(u.addon(kube.CoreDNS)).
+		Step(u.dns.Begin(u.Session)).
+		Step(u.addon(kube.KubeProxy)).
+		Step(u.uploadConfig()).
+		Step(node.DeleteLeftoverTokens(u.Session)).
+		Step(podnetwork.InstallPlugin(u.Kit)).
+		Step(podnetwork.ReconcilePolicy(u.Kit, false)).
+		Append(podnetwork.AwaitPlugin(u.Session, u.workersToRepair()...)...).
+		Append(phase.InSequence(u.balancers, u.upgradePackages)).
+		Append(u.workerStages()...).
+		Append(u.renewServingCerts()).
+		Append(phase.InSequence(u.Cluster.ControlPlanes(), u.removeStaged)). // deleting large files loads a master's disk
+		Append(phase.InParallel(u.Remaining(u.Cluster.Workers()), u.removeStaged)).
+		Step(controlplane.Verify(u.Kit)).
+		Step(podnetwork.VerifyDataPath(u.Kit)).
+		Step(u.verifyPods()).
+		Append(u.adviseCatchUp()...)
 }
 
 // passingStages lists the steps to a minor on the way. What can wait for the last minor does.
 func (u *clusterUpgrade) passingStages() []phase.Stage {
-	return slices.Concat(
-		u.checkAndPrepare(),
-		u.importNextEtcd(),
-		u.etcdStepStages(),
-		u.masterStages(),
-		u.abandonedEtcdSteps(),
-		u.proxyOnTheWay(),
-		[]phase.Stage{phase.One(u.uploadConfig()), phase.One(node.DeleteLeftoverTokens(u.Session))},
-		u.workerStages(),
-		[]phase.Stage{
-			phase.InSequence(u.Cluster.ControlPlanes(), u.removeStaged),
-			phase.InParallel(u.workers(), u.removeStaged),
-			phase.One(controlplane.Verify(u.Kit)),
-			phase.One(u.verifyPods()),
-		},
-	)
+	return u.checkAndPrepare().
+		Append(u.importNextEtcd()...).
+		Append(u.etcdStepStages()...).
+		Append(u.masterStages()...).
+		Append(u.abandonedEtcdSteps()...).
+		Append(u.proxyOnTheWay()...).
+		Step(u.uploadConfig()).
+		Step(node.DeleteLeftoverTokens(u.Session)).
+		Append(u.workerStages()...).
+		Append(phase.InSequence(u.Cluster.ControlPlanes(), u.removeStaged)).
+		Append(phase.InParallel(u.workers(), u.removeStaged)).
+		Step(controlplane.Verify(u.Kit)).
+		Step(u.verifyPods())
 }
 
-func (u *clusterUpgrade) checkAndPrepare() []phase.Stage {
-	c := u.Cluster
-	return slices.Concat([]phase.Stage{
-		// Any balancer configuration is acceptable, because an upgrade writes none.
-		phase.One(node.Preflight(u.Kit, preflight.Options{})),
-		phase.One(u.ready()), // first: a master's broken etcd is the cause, its unready Node only a symptom
-		phase.One(u.rehearse()),
-	}, u.downloadOwnPackages(), []phase.Stage{
-		// One master at a time: unpacking loads its disk and CPU while it serves.
-		phase.InSequence(c.ControlPlanes(), u.stageBinaries),
-		phase.InSequence(c.ControlPlanes(), u.importImages),
-		phase.InParallel(u.workers(), u.stageBinaries),
-		phase.InParallel(u.workers(), u.importImages),
-		phase.One(node.EnsureSecrets(u.Kit)),
-		phase.One(controlplane.StoreClusterStateExisting(u.Session)),
-		phase.InParallel(c.ControlPlanes(), u.saveKubernetesDir),
-		phase.One(u.backup()),
-		phase.One(u.readmitHealthy()),
-		phase.One(podnetwork.DNSBeforeDrains(u.Session)),
-	})
+func (u *clusterUpgrade) checkAndPrepare() phase.List {
+	masters := u.Cluster.ControlPlanes()
+	return phase.List{}.
+		Step(node.Preflight(u.Kit, preflight.Options{})). // any balancer configuration will do: an upgrade writes none
+		Step(u.ready()).                                  // first: a master's broken etcd is the cause, its unready Node only a symptom
+		Step(u.rehearse()).
+		Append(u.downloadOwnPackages()...).
+		Append(phase.InSequence(masters, u.stageBinaries)). // unpacking loads a master's disk and CPU while it serves
+		Append(phase.InSequence(masters, u.importImages)).
+		Append(phase.InParallel(u.workers(), u.stageBinaries)).
+		Append(phase.InParallel(u.workers(), u.importImages)).
+		Step(node.EnsureSecrets(u.Kit)).
+		Step(controlplane.StoreClusterStateExisting(u.Session)).
+		Append(phase.InParallel(masters, u.saveKubernetesDir)).
+		Step(u.backup()).
+		Step(u.readmitHealthy()).
+		Step(podnetwork.DNSBeforeDrains(u.Session))
 }
 
 // masterStages finishes all phases of one master before the next master starts.
 func (u *clusterUpgrade) masterStages() (stages []phase.Stage) {
 	for _, ih := range u.order {
-		stages = append(stages, phase.Stage{Phases: slices.Concat(
-			u.hookPhases("before-host", u.Before, ih),
-			[]phase.Phase{
-				u.drain(ih),
-				u.upgradePackages(ih),
-			},
-			u.upgradeMaster(ih),
-			[]phase.Phase{
-				u.uncordon(ih),
-				u.awaitWorkloads(ih),
-			},
-			u.hookPhases("after-host", u.After, ih),
-		)})
+		stages = append(stages, phase.Stage{}.
+			Then(u.hookPhases("before-host", u.Before, ih)...).
+			Then(u.drain(ih)).
+			Then(u.upgradePackages(ih)).
+			Then(u.upgradeMaster(ih)...).
+			Then(u.uncordon(ih)).
+			Then(u.awaitWorkloads(ih)).
+			Then(u.hookPhases("after-host", u.After, ih)...))
 	}
 	return stages
-}
-
-func (u *clusterUpgrade) addonsAndConfig() []phase.Stage {
-	return append([]phase.Stage{
-		phase.One(u.addon(kube.CoreDNS)),
-		phase.One(u.dns.Begin(u.Session)),
-		phase.One(u.addon(kube.KubeProxy)),
-		phase.One(u.uploadConfig()),
-		phase.One(node.DeleteLeftoverTokens(u.Session)),
-		phase.One(podnetwork.InstallPlugin(u.Kit)),
-		phase.One(podnetwork.ReconcilePolicy(u.Kit, false)),
-	}, podnetwork.AwaitPlugin(u.Session, u.workersToRepair()...)...)
 }
 
 func (u *clusterUpgrade) workerStages() (stages []phase.Stage) {
@@ -152,17 +139,10 @@ func batchesByZone(workers []inventory.Host, size int) (batches [][]inventory.Ho
 	return batches
 }
 
-func (u *clusterUpgrade) cleanUpAndVerify() []phase.Stage {
+// renewServingCerts renews those of the upgraded nodes that are older than a day.
+func (u *clusterUpgrade) renewServingCerts() phase.Stage {
 	upgraded := slices.DeleteFunc(u.Remaining(node.NotAdopted(u.Kit)), func(ih inventory.Host) bool {
 		return u.nodes[ih.Name].atVersion(u.Cluster.Spec.Kubernetes.Version)
 	})
-	return []phase.Stage{
-		node.ServingCertStage(u.Kit, upgraded, node.ServingCertRule{SelfSigned: true, Within: node.ServingCertLifetime - 24*time.Hour}), // older than a day
-		// One master at a time: deleting large files loads its disk.
-		phase.InSequence(u.Cluster.ControlPlanes(), u.removeStaged),
-		phase.InParallel(u.Remaining(u.Cluster.Workers()), u.removeStaged),
-		phase.One(controlplane.Verify(u.Kit)),
-		phase.One(podnetwork.VerifyDataPath(u.Kit)),
-		phase.One(u.verifyPods()),
-	}
+	return node.ServingCertStage(u.Kit, upgraded, node.ServingCertRule{SelfSigned: true, Within: node.ServingCertLifetime - 24*time.Hour})
 }

@@ -70,8 +70,7 @@ func (m *move) stages() []phase.Stage {
 	case m.change != nil:
 		return m.begin()
 	case !m.Finish && len(m.kubeconfigs) > 0: // nodes that were not listed during the change, or have an older disk
-		return apply.Stages(m.Kit, apply.Hooks{
-			Lacks:           m.lacks,
+		return apply.Stages(m.Kit, m.lacks, apply.Hooks{
 			BeforeBalancers: []phase.Stage{m.certificates(kubeadm.EndpointNames(m.Cluster), nil)},
 			BeforeJoin:      append(m.moveNodes(), phase.InParallel(m.Cluster.ControlPlanes(), m.documents)),
 		})
@@ -81,55 +80,50 @@ func (m *move) stages() []phase.Stage {
 
 func (m *move) begin() []phase.Stage {
 	names := slices.Concat(kubeadm.EndpointNames(m.both), kubeadm.EndpointNames(m.both.Former()))
-	return append([]phase.Stage{phase.One(rehearse.Phase(m.Session, m.work()))}, apply.Stages(m.Kit, apply.Hooks{
-		Lacks: m.lacks,
-		BeforeBalancers: []phase.Stage{
-			m.record("record", m.change.Stage),
-			m.certificates(names, nil),
-		},
-		BeforeJoin: slices.Concat(m.moveNodes(), []phase.Stage{
-			phase.One(repoint.ConfigMaps(m.Session, m.change.From.Endpoint.Address())),
-			phase.InParallel(m.Cluster.ControlPlanes(), m.documents),
-			phase.One(m.restartProxies()),
-		}),
+	hooks := apply.Hooks{
+		BeforeBalancers: phase.List{m.record("record", m.change.Stage), m.certificates(names, nil)},
+		BeforeJoin: phase.List{}.
+			Append(m.moveNodes()...).
+			Step(repoint.ConfigMaps(m.Session, m.change.From.Endpoint.Address())).
+			Append(phase.InParallel(m.Cluster.ControlPlanes(), m.documents)).
+			Step(m.restartProxies()),
 		// One DaemonSet rolls out at a time, so that no node replaces several of its network's pods at once.
-		BeforePods:   []phase.Stage{phase.One(m.awaitDaemons("network-daemons"))},
-		BeforeProof:  []phase.Stage{phase.One(m.awaitDaemons("daemons"))},
-		ProofCleanup: proofCleanup,
-		Last: []phase.Stage{
-			m.record("moved", state.EndpointMoved),
-			phase.One(m.advise(m.nextSteps)),
-		},
-	})...)
+		BeforePods:      phase.List{}.Step(m.awaitDaemons("network-daemons")),
+		BeforeDataPath:  phase.List{}.Step(m.awaitDaemons("daemons")),
+		DataPathCleanup: proofCleanup,
+	}
+	return phase.List{}.
+		Step(rehearse.Phase(m.Session, m.work())).
+		Append(apply.Stages(m.Kit, m.lacks, hooks)...).
+		Append(m.record("moved", state.EndpointMoved)).
+		Step(m.advise(m.nextSteps))
 }
 
 // finish runs on the inventory alone, so apply's steps take the old endpoint out of every file.
 func (m *move) finish() []phase.Stage {
-	first := []phase.Stage{m.record("record", state.EndpointFinishing)}
-	var both *inventory.Cluster
-	if m.change.Stage == state.EndpointFinishing { // a restore may have brought the old endpoint back, and the first run cannot be repeated
-		both, first = m.both, append(first, phase.One(repoint.Restored(m.Session)))
+	// A restore or an older disk may have brought the old endpoint back, and the first run cannot be repeated.
+	resumes, behind := m.change.Stage == state.EndpointFinishing, len(m.kubeconfigs) > 0
+	var migration apply.Migration
+	if resumes {
+		migration.FormerEndpoint = m.both
 	}
-	var behind []phase.Stage
-	if len(m.kubeconfigs) > 0 { // so may an older disk
-		first, behind = append(first, m.certificates(kubeadm.EndpointNames(m.Cluster), nil)), m.moveNodes()
+	hooks := apply.Hooks{
+		Migration: migration,
+		BeforeBalancers: phase.List{}.
+			Append(m.record("record", state.EndpointFinishing)).
+			StepWhen(resumes, repoint.Restored(m.Session)).
+			AppendWhen(behind, m.certificates(kubeadm.EndpointNames(m.Cluster), nil)).
+			Append(m.restarts...).
+			Append(balancer.RetireFormer(m.Session, m.both)),
+		BeforeJoin: phase.List{}.
+			AppendWhen(behind, m.moveNodes()...).
+			Append(m.certificates(nil, kubeadm.EndpointNames(m.both.Former()))).
+			Step(repoint.ConfigMaps(m.Session, m.change.From.Endpoint.Address())).
+			Append(phase.InParallel(m.Cluster.ControlPlanes(), m.documents)),
 	}
-	return apply.Stages(m.Kit, apply.Hooks{
-		Lacks:        m.lacks,
-		EndsEndpoint: both,
-		BeforeBalancers: slices.Concat(first, m.restarts, []phase.Stage{
-			balancer.RetireFormer(m.Session, m.both),
-		}),
-		BeforeJoin: append(behind,
-			m.certificates(nil, kubeadm.EndpointNames(m.both.Former())),
-			phase.One(repoint.ConfigMaps(m.Session, m.change.From.Endpoint.Address())),
-			phase.InParallel(m.Cluster.ControlPlanes(), m.documents),
-		),
-		Last: []phase.Stage{
-			phase.InSequence(m.Cluster.ControlPlanes(), m.tidy),
-			phase.One(m.advise(m.lastSteps)),
-		},
-	})
+	return apply.Stages(m.Kit, m.lacks, hooks).
+		Append(phase.InSequence(m.Cluster.ControlPlanes(), m.tidy)).
+		Step(m.advise(m.lastSteps))
 }
 
 // workersAtOnce bounds how many kubelets restart together. Their pods keep running.

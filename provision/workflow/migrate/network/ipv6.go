@@ -35,19 +35,23 @@ type addition struct {
 // stages are an apply, which turns forwarding on, opens the firewalls, gives flannel its new
 // configuration, and at last proves both families.
 func (a *addition) stages() []phase.Stage {
-	hooks := apply.Hooks{AddsIPv6: true, Lacks: a.lacks, Last: []phase.Stage{phase.One(a.finish())}}
-	if a.stage == "" {
-		hooks.AfterMarking = []phase.Stage{phase.One(a.probeIPv6())}
-		hooks.BeforeJoin = append(slices.Clone(a.masters), phase.One(a.storeNetworks()))
+	begins, registers := a.stage == "", a.stage != addingToPods
+	hooks := apply.Hooks{
+		Migration:    apply.Migration{AddsIPv6: true},
+		AfterMarking: phase.List{}.StepWhen(begins, a.probeIPv6()),
+		BeforeJoin: phase.List{}.
+			AppendWhen(begins, a.masters...).
+			StepWhen(begins, a.storeNetworks()).
+			AppendWhen(registers, a.whileDrained(a.order, a.register)...).
+			StepWhen(registers, a.enforcePolicies()),
+		BeforePods: phase.List{}.
+			StepWhen(registers, a.restartFlannel()).
+			Append(a.whileDrained(a.order, a.renewPods)...),
 	}
-	if a.stage != addingToPods {
-		hooks.BeforeJoin = slices.Concat(hooks.BeforeJoin, a.whileDrained(a.order, a.register), []phase.Stage{phase.One(a.enforcePolicies())})
-		hooks.BeforePods = []phase.Stage{phase.One(a.restartFlannel())}
-	}
-	hooks.BeforePods = append(hooks.BeforePods, a.whileDrained(a.order, a.renewPods)...)
-	first := phase.InSequence(a.missing, a.putBack)
-	first.Phases = append(first.Phases, a.rehearse())
-	return append([]phase.Stage{first}, apply.Stages(a.Kit, hooks)...)
+	return phase.List{}.
+		Append(phase.InSequence(a.missing, a.putBack).Then(a.rehearse())).
+		Append(apply.Stages(a.Kit, a.lacks, hooks)...).
+		Step(a.finish())
 }
 
 func (a *addition) rehearse() phase.Phase {

@@ -82,32 +82,27 @@ func (m *move) stages() []phase.Stage {
 
 // toCilium is an apply, which brings the images, opens the firewalls, and at last gives Cilium its own values.
 func (m *move) toCilium() []phase.Stage {
-	return append([]phase.Stage{phase.One(m.rehearse())}, apply.Stages(m.Kit, apply.Hooks{
-		Lacks:        m.lacks,
-		MovesNetwork: true,
-		AfterMarking: m.ifNodesAreDue(m.probeTunnel()),
-		BeforeJoin: slices.Concat(
-			m.ifNodesAreDue(m.installBesideFlannel()),
-			m.turns(m.joinCilium),
-			[]phase.Stage{phase.One(m.stopFlannel()), phase.InParallel(m.Cluster.Nodes(), m.cleanHost)},
-		),
-		Last: []phase.Stage{phase.One(m.forgetFlannel())},
-	})...)
+	hooks := apply.Hooks{
+		Migration:    apply.Migration{PodNetwork: true},
+		AfterMarking: phase.List{}.StepWhen(len(m.due) > 0, m.probeTunnel()),
+		BeforeJoin: phase.List{}.
+			StepWhen(len(m.due) > 0, m.installBesideFlannel()).
+			Append(m.turns(m.joinCilium)...).
+			Step(m.stopFlannel()).
+			Append(phase.InParallel(m.Cluster.Nodes(), m.cleanHost)),
+	}
+	return phase.List{}.
+		Step(m.rehearse()).
+		Append(apply.Stages(m.Kit, m.lacks, hooks)...).
+		Step(m.forgetFlannel())
 }
 
 func (m *move) backToFlannel() []phase.Stage {
-	return slices.Concat(
-		[]phase.Stage{phase.One(m.rehearse())},
-		m.turns(m.joinFlannel),
-		[]phase.Stage{phase.One(m.removeCilium()), phase.One(podnetwork.VerifyPods(m.Session))},
-	)
-}
-
-func (m *move) ifNodesAreDue(p phase.Phase) []phase.Stage {
-	if len(m.due) == 0 {
-		return nil
-	}
-	return []phase.Stage{phase.One(p)}
+	return phase.List{}.
+		Step(m.rehearse()).
+		Append(m.turns(m.joinFlannel)...).
+		Step(m.removeCilium()).
+		Step(podnetwork.VerifyPods(m.Session))
 }
 
 // turns changes the pod network of each node that is due.
