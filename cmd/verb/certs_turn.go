@@ -16,18 +16,11 @@ import (
 
 // newCertsTurn is what the renewal timer on a master runs.
 func newCertsTurn() *cobra.Command {
-	var config string
 	var check bool
-	c := &cobra.Command{
-		Use:    "turn",
-		Short:  "On a master: renew its certificates that are due, if it is its turn",
-		Hidden: true,
-		Args:   cli.UsageArgs(cobra.NoArgs),
-	}
-	c.Flags().StringVar(&config, "config", templates.RenewalConfigPath, "configuration file written by apply")
+	c, config := cli.OnMaster("turn", "renew its certificates that are due, if it is its turn", templates.RenewalConfigPath, "apply")
 	c.Flags().BoolVar(&check, "check", false, "only check that this master could renew its certificates")
 	c.RunE = func(c *cobra.Command, _ []string) error {
-		timer, err := renew.LoadTimer(config, session.Operation{Command: c.CommandPath(), Version: c.Root().Version, ExitCode: exitcode.Of})
+		timer, err := renew.LoadTimer(*config, session.Operation{Command: c.CommandPath(), Version: c.Root().Version, ExitCode: exitcode.Of})
 		if err != nil {
 			return err
 		}

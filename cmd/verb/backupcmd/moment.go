@@ -158,16 +158,9 @@ func (f *MomentFlag) Close() {
 
 // newBackupRecord is what the recorder's unit on a master runs.
 func newBackupRecord() *cobra.Command {
-	var config string
-	c := &cobra.Command{
-		Use:    "record",
-		Short:  "On a master: record etcd's changes, and send them to the copies' destinations",
-		Hidden: true,
-		Args:   cli.UsageArgs(cobra.NoArgs),
-	}
-	c.Flags().StringVar(&config, "config", timers.ScheduledRunConfig, "configuration file written by backup schedule")
+	c, config := onMaster("record", "record etcd's changes, and send them to the copies' destinations")
 	c.RunE = func(c *cobra.Command, _ []string) error {
-		master, err := timers.LoadScheduledRun(config, c.Root().Version)
+		master, err := timers.LoadScheduledRun(*config, c.Root().Version)
 		if err != nil {
 			return err
 		}

@@ -13,6 +13,7 @@ import (
 	"github.com/ha-install/ha-install/cmd/view/progress"
 	"github.com/ha-install/ha-install/provision/base/phase"
 	"github.com/ha-install/ha-install/provision/workflow/timers"
+	"github.com/ha-install/ha-install/templates"
 )
 
 const scheduleHelp = `schedule gives every master this program and a systemd timer, as the inventory says.
@@ -82,18 +83,15 @@ func newBackupSchedule() *cobra.Command {
 	return c
 }
 
+func onMaster(use, does string) (c *cobra.Command, config *string) {
+	return cli.OnMaster(use, does, templates.BackupConfigPath, "backup schedule")
+}
+
 // newBackupReceive is the verb that systemd starts when another master connects.
 func newBackupReceive() *cobra.Command {
-	var config string
-	c := &cobra.Command{
-		Use:    "receive",
-		Short:  "On a master: receive another master's backup from the socket on stdin",
-		Hidden: true,
-		Args:   cli.UsageArgs(cobra.NoArgs),
-	}
-	c.Flags().StringVar(&config, "config", timers.ScheduledRunConfig, "configuration file written by backup schedule")
+	c, config := onMaster("receive", "receive another master's backup from the socket on stdin")
 	c.RunE = func(c *cobra.Command, _ []string) error {
-		turn, err := timers.LoadScheduledRun(config, c.Root().Version)
+		turn, err := timers.LoadScheduledRun(*config, c.Root().Version)
 		if err != nil {
 			return err
 		}
@@ -109,19 +107,12 @@ func newBackupReceive() *cobra.Command {
 
 // newBackupTurn is what the timer on a master runs.
 func newBackupTurn() *cobra.Command {
-	var config string
 	var check, skipDestinations bool
-	c := &cobra.Command{
-		Use:    "turn",
-		Short:  "On a master: take the backup that is due, if it is this master's turn",
-		Hidden: true,
-		Args:   cli.UsageArgs(cobra.NoArgs),
-	}
-	c.Flags().StringVar(&config, "config", timers.ScheduledRunConfig, "configuration file written by backup schedule")
+	c, config := onMaster("turn", "take the backup that is due, if it is this master's turn")
 	c.Flags().BoolVar(&check, "check", false, "only check that this master could take a backup, and keep it at each destination")
 	c.Flags().BoolVar(&skipDestinations, "skip-destinations", false, "with --check: leave the destinations out")
 	c.RunE = func(c *cobra.Command, _ []string) error {
-		turn, err := timers.LoadScheduledRun(config, c.Root().Version)
+		turn, err := timers.LoadScheduledRun(*config, c.Root().Version)
 		if err != nil {
 			return err
 		}

@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"io/fs"
 	"os"
-	"path/filepath"
 	"slices"
 	"strings"
 	"time"
@@ -17,7 +16,6 @@ import (
 	"github.com/ha-install/ha-install/provision/base/atomicfile"
 	"github.com/ha-install/ha-install/provision/base/units"
 	"github.com/ha-install/ha-install/provision/etcd/quorum"
-	"github.com/ha-install/ha-install/templates"
 )
 
 // BackupRecord is the record of the newest scheduled backup.
@@ -129,23 +127,4 @@ func writeState[S State | RenewalState](file string, s S) error {
 		return err
 	}
 	return atomicfile.Write(file, append(redact.Bytes(data), '\n'))
-}
-
-// ReadConfig reads and validates the master's backup configuration.
-func ReadConfig(file string) (templates.BackupConfig, error) {
-	var c templates.BackupConfig
-	data, err := os.ReadFile(file)
-	if err != nil {
-		return c, err
-	}
-	if err := json.Unmarshal(data, &c); err != nil {
-		return c, fmt.Errorf("%s: %w", file, err)
-	}
-	if c.Cluster == "" || c.Every < time.Second || c.Keep < 1 || !filepath.IsAbs(c.Directory) {
-		return c, fmt.Errorf("%s: no cluster, schedule, number to keep or directory\nrun: ha-install backup schedule INVENTORY, which writes it", file)
-	}
-	if _, err := inventory.ParseCalendar(c.Cron); c.Cron != "" && err != nil {
-		return c, fmt.Errorf("%s: cron: %w\nrun: ha-install backup schedule INVENTORY, which writes it", file, err)
-	}
-	return c, nil
 }

@@ -53,13 +53,15 @@ var (
 
 // Host is what one host's files say. The zero value is a bare host.
 type Host struct {
-	Marker   state.Marker
-	Note     *state.RestoreNote
-	NoNode   bool  // its kubelet lacks the files of a join
-	damaged  error // the marker or the note does not parse
-	rotation *pki.Rotation
-	applied  *applied.Record
-	files    disk
+	Marker    state.Marker
+	MarkerErr error // the marker does not parse
+	Note      *state.RestoreNote
+	NoNode    bool                     // its kubelet lacks a file of a join. It may still be a Node that runs pods
+	Seen      map[string]host.FileInfo // those of the paths that exist
+	damaged   error                    // the marker or the note does not parse
+	rotation  *pki.Rotation
+	applied   *applied.Record
+	files     disk
 
 	upgrading, flannel, cilium bool
 	outOfService, held, joined bool
@@ -75,16 +77,21 @@ func (d disk) ReadFile(_ context.Context, path string) ([]byte, error) {
 	return nil, fs.ErrNotExist
 }
 
-// ReadHost takes two round trips. It fails only if the host does not answer: a damaged file must not
-// keep a repair from running.
-func ReadHost(ctx context.Context, h host.Reader, role inventory.Role) (Host, error) {
+// ReadHost is the main reader of a host. It reads the files of the role, and also describes the paths in more.
+// It takes two round trips. It fails only if the host does not answer: a damaged file must not keep a repair from running.
+func ReadHost(ctx context.Context, h host.Reader, role inventory.Role, more ...string) (Host, error) {
 	wanted := map[inventory.Role][]string{inventory.RoleControlPlane: masterFiles, inventory.RoleLoadBalancer: balancerFiles}[role]
-	seen, err := h.Stat(ctx, append([]string{layout.UpgradeMarkerFile, flannelFile, ciliumFile, OutOfServiceFile, HoldFile("kubelet"), kubehost.KubeletConfig, kubehost.KubeletConf, joinDocuments}, wanted...)...)
+	signs := []string{
+		layout.UpgradeMarkerFile, flannelFile, ciliumFile, OutOfServiceFile, HoldFile("kubelet"),
+		kubehost.KubeletConfig, kubehost.KubeletConf, joinDocuments,
+	}
+	seen, err := h.Stat(ctx, slices.Concat(signs, wanted, more)...)
 	if err != nil {
 		return Host{}, err
 	}
-	there := func(path string) bool { _, is := seen[path]; return is }
-	is := Host{upgrading: there(layout.UpgradeMarkerFile), flannel: there(flannelFile), cilium: there(ciliumFile)}
+	is := Host{Seen: seen}
+	there := is.Has
+	is.upgrading, is.flannel, is.cilium = there(layout.UpgradeMarkerFile), there(flannelFile), there(ciliumFile)
 	is.outOfService, is.held = there(OutOfServiceFile), there(HoldFile("kubelet"))
 	is.joined = there(joinDocuments)
 	is.NoNode = !there(kubehost.KubeletConfig) || !there(kubehost.KubeletConf)
@@ -96,10 +103,19 @@ func ReadHost(ctx context.Context, h host.Reader, role inventory.Role) (Host, er
 	return is, nil
 }
 
+// Has reports whether a path that ReadHost has looked at exists.
+func (h Host) Has(path string) bool {
+	_, there := h.Seen[path]
+	return there
+}
+
+// File returns the content of a file that ReadHost has read, or nil.
+func (h Host) File(path string) []byte { return h.files[path] }
+
 func (h *Host) decode(ctx context.Context) {
 	var err error
 	if h.Marker, err = state.ReadMarker(ctx, h.files); !errors.Is(err, fs.ErrNotExist) {
-		h.damaged = err
+		h.MarkerErr, h.damaged = err, err
 	}
 	if h.Note, err = state.RestoreRecord.Read(ctx, h.files); err != nil {
 		h.damaged = err

@@ -1,8 +1,19 @@
 package node
 
 import (
+	"context"
+	"slices"
+	"strings"
+
 	"github.com/ha-install/ha-install/inventory"
+	"github.com/ha-install/ha-install/provision/machine/declared"
+	"github.com/ha-install/ha-install/provision/machine/hostfiles"
+	"github.com/ha-install/ha-install/provision/machine/kubehost"
+	"github.com/ha-install/ha-install/provision/machine/layout"
+	"github.com/ha-install/ha-install/provision/remote/host"
+	"github.com/ha-install/ha-install/provision/run/gatekeeper"
 	"github.com/ha-install/ha-install/provision/run/state"
+	"github.com/ha-install/ha-install/templates"
 )
 
 // HostFacts is what a host's disk says about the cluster, read before
@@ -10,7 +21,7 @@ import (
 type HostFacts struct {
 	Marker  state.Marker
 	Etcd    bool   // an etcd manifest or data directory
-	Node    bool   // a kubelet was configured: the host is, or was, a Node
+	Node    bool   // the host is, or was, a Node, even if it must join again
 	version string // of the API server's manifest; "" for none
 	// versionErr is the error from parsing that manifest.
 	versionErr error
@@ -38,6 +49,44 @@ type HostFacts struct {
 	// Expels means that its Node is to get a taint that deletes pods.
 	Expels bool
 	traits traits
+}
+
+// ReadHostFacts reads every host as a master, because a host may have had another role than the inventory gives it.
+// It fails for a damaged ownership marker.
+func ReadHostFacts(ctx context.Context, h host.Reader) (HostFacts, error) {
+	// The gatekeeper does not ask for these, so that a failing disk of etcd cannot stop it.
+	paths := []string{layout.EtcdManifest, layout.EtcdMemberDir, declared.KubeletFlagsFile, layout.AdoptedFile}
+	is, err := gatekeeper.ReadHost(ctx, h, inventory.RoleControlPlane, slices.Concat(paths, traitPaths())...)
+	if err != nil {
+		return HostFacts{}, err
+	}
+	return factsOf(is), is.MarkerErr
+}
+
+func factsOf(is gatekeeper.Host) HostFacts {
+	f := HostFacts{
+		Marker:             is.Marker,
+		Etcd:               is.Has(layout.EtcdManifest) || is.Has(layout.EtcdMemberDir),
+		Adopted:            is.Has(layout.AdoptedFile),
+		ourEncryption:      is.Has(templates.EncryptionConfigPath),
+		UpgradeInterrupted: is.Has(layout.UpgradeMarkerFile),
+		Balances:           is.Has(templates.KeepalivedPath),
+		traits:             traitsOf(is),
+	}
+	// A worker that has lost its config.yaml still runs its pods.
+	joinedWorker := !f.Etcd && is.Seen[kubehost.KubeletConf].Size > 0 && is.Seen[declared.KubeletFlagsFile].Size > 0
+	f.Node = is.Has(kubehost.KubeletConfig) || joinedWorker
+	if f.Balances {
+		config := is.File(templates.KeepalivedPath)
+		f.RouterID, f.foreignVRRP = parseRouterID(config), !hostfiles.HasHeader(config)
+		f.advertised = templates.KeepalivedSettings(config).VIP
+		_, rest, _ := strings.Cut(string(config), "unicast_src_ip ")
+		f.source, _, _ = strings.Cut(rest, "\n")
+	}
+	if is.Has(layout.APIServerManifest) {
+		f.version, f.versionErr = state.ImageVersion(layout.APIServerManifest, is.File(layout.APIServerManifest))
+	}
+	return f
 }
 
 // StartingPoint is where a run of apply starts from.

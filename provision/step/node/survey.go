@@ -2,9 +2,7 @@ package node
 
 import (
 	"context"
-	"errors"
 	"fmt"
-	"io/fs"
 	"maps"
 	"slices"
 	"strings"
@@ -12,16 +10,11 @@ import (
 	"github.com/ha-install/ha-install/inventory"
 	"github.com/ha-install/ha-install/provision/base/failure"
 	"github.com/ha-install/ha-install/provision/base/phase"
-	"github.com/ha-install/ha-install/provision/machine/declared"
-	"github.com/ha-install/ha-install/provision/machine/hostfiles"
-	"github.com/ha-install/ha-install/provision/machine/kubehost"
-	"github.com/ha-install/ha-install/provision/machine/layout"
 	"github.com/ha-install/ha-install/provision/machine/system"
 	"github.com/ha-install/ha-install/provision/remote/host"
 	"github.com/ha-install/ha-install/provision/run/gatekeeper"
 	"github.com/ha-install/ha-install/provision/run/session"
 	"github.com/ha-install/ha-install/provision/run/state"
-	"github.com/ha-install/ha-install/templates"
 )
 
 // FindStartingPoint reads all hosts and decides where to begin.
@@ -80,50 +73,6 @@ func gatherHostFacts(ctx context.Context, s *session.Session) (map[string]HostFa
 		return facts, err
 	}
 	return facts, err
-}
-
-func ReadHostFacts(ctx context.Context, h host.Reader) (HostFacts, error) {
-	var f HostFacts
-	var err error
-	if f.Marker, err = state.ReadMarker(ctx, h); err != nil && !errors.Is(err, fs.ErrNotExist) {
-		return f, err
-	}
-	seen, err := h.Stat(ctx, layout.EtcdManifest, layout.EtcdMemberDir, kubehost.KubeletConfig, layout.APIServerManifest, templates.KeepalivedPath, layout.UpgradeMarkerFile,
-		kubehost.KubeletConf, declared.KubeletFlagsFile,
-		layout.AdoptedFile, templates.EncryptionConfigPath, declared.LinkSigns[0], declared.LinkSigns[1], selinuxDir, dnfDir,
-		renewalTimerSigns[0], renewalTimerSigns[1], backupScheduleSigns[0], backupScheduleSigns[1])
-	if err != nil {
-		return f, err
-	}
-	_, manifest := seen[layout.EtcdManifest]
-	_, data := seen[layout.EtcdMemberDir]
-	_, f.Node = seen[kubehost.KubeletConfig]
-	_, f.UpgradeInterrupted = seen[layout.UpgradeMarkerFile]
-	_, f.Balances = seen[templates.KeepalivedPath]
-	_, f.Adopted = seen[layout.AdoptedFile]
-	_, f.ourEncryption = seen[templates.EncryptionConfigPath]
-	f.Etcd, f.traits = manifest || data, traitsIn(seen)
-	if !f.Etcd && seen[kubehost.KubeletConf].Size > 0 && seen[declared.KubeletFlagsFile].Size > 0 {
-		f.Node = true // a worker that has lost its config.yaml still runs its pods
-	}
-	if f.Balances {
-		config, err := h.ReadFile(ctx, templates.KeepalivedPath)
-		if err != nil {
-			return f, err
-		}
-		f.RouterID, f.foreignVRRP = parseRouterID(config), !hostfiles.HasHeader(config)
-		f.advertised = templates.KeepalivedSettings(config).VIP
-		_, rest, _ := strings.Cut(string(config), "unicast_src_ip ")
-		f.source, _, _ = strings.Cut(rest, "\n")
-	}
-	if _, ok := seen[layout.APIServerManifest]; ok {
-		pod, err := h.ReadFile(ctx, layout.APIServerManifest)
-		if err != nil {
-			return f, err
-		}
-		f.version, f.versionErr = state.ImageVersion(layout.APIServerManifest, pod)
-	}
-	return f, nil
 }
 
 // decideStartingPoint rejects an inventory that contradicts its hosts, and finds the master

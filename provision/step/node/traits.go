@@ -4,7 +4,7 @@ import (
 	"slices"
 
 	"github.com/ha-install/ha-install/provision/machine/declared"
-	"github.com/ha-install/ha-install/provision/remote/host"
+	"github.com/ha-install/ha-install/provision/run/gatekeeper"
 )
 
 // Directories that show what kind of machine a host is. The survey looks at them with its other paths.
@@ -15,21 +15,27 @@ const (
 
 // traits are what a host needs more for than other hosts do.
 type traits struct {
-	links                      declared.Links
-	selinux, dnf, renewalTimer bool
-	backupSchedule             bool
+	links        declared.Links
+	selinux, dnf bool
+	timers       []string // the names of those of which it has any part
 }
 
-func traitsIn(seen map[string]host.FileInfo) traits {
-	has := func(dir string) bool { return seen[dir].Mode.IsDir() }
-	return traits{
-		links: declared.LinksIn(seen), selinux: has(selinuxDir), dnf: has(dnfDir),
-		renewalTimer: hasRenewalTimer(seen), backupSchedule: hasAny(seen, backupScheduleSigns),
+func traitPaths() []string {
+	paths := []string{declared.LinkSigns[0], declared.LinkSigns[1], selinuxDir, dnfDir}
+	for _, t := range timers {
+		paths = append(paths, t.signs()...)
 	}
+	return paths
 }
 
-func hasAny(seen map[string]host.FileInfo, paths []string) bool {
-	return slices.ContainsFunc(paths, func(name string) bool { _, there := seen[name]; return there })
+func traitsOf(is gatekeeper.Host) traits {
+	found := traits{links: declared.LinksIn(is.Seen), selinux: is.Seen[selinuxDir].Mode.IsDir(), dnf: is.Seen[dnfDir].Mode.IsDir()}
+	for _, t := range timers {
+		if slices.ContainsFunc(t.signs(), is.Has) {
+			found.timers = append(found.timers, t.Name)
+		}
+	}
+	return found
 }
 
 // HasSELinux reports whether the host's kernel runs SELinux, enforcing or not.

@@ -3,11 +3,8 @@ package renew
 import (
 	"cmp"
 	"context"
-	"encoding/json"
 	"errors"
-	"fmt"
 	"net/netip"
-	"os"
 	"strings"
 	"time"
 
@@ -15,10 +12,8 @@ import (
 	"github.com/ha-install/ha-install/inventory/window"
 	"github.com/ha-install/ha-install/provision/backup/schedule"
 	"github.com/ha-install/ha-install/provision/base/phase"
-	"github.com/ha-install/ha-install/provision/machine/layout"
-	"github.com/ha-install/ha-install/provision/remote/host"
-	"github.com/ha-install/ha-install/provision/remote/sshhost"
 	"github.com/ha-install/ha-install/provision/run/gatekeeper"
+	"github.com/ha-install/ha-install/provision/run/resident"
 	"github.com/ha-install/ha-install/provision/run/session"
 	"github.com/ha-install/ha-install/templates"
 )
@@ -33,83 +28,60 @@ type Timer struct {
 	Config    templates.RenewalConfig
 	Operation session.Operation
 	State     string // path of the file that records the outcome
-	Dial      session.Dial
+	resident.Overrides
 	// TakeTurn returns a context that ends with the turn, and the function that gives the turn back.
-	TakeTurn func(context.Context, *session.Session) (context.Context, func(), error)
+	TakeTurn func(context.Context, resident.Master) (context.Context, func(), error)
 	// TakeLongTurn is TakeTurn for a defragmentation.
-	TakeLongTurn func(context.Context, *session.Session) (context.Context, func(), error)
+	TakeLongTurn func(context.Context, resident.Master) (context.Context, func(), error)
 }
 
 // LoadTimer reads the configuration of the timer on this master.
 func LoadTimer(file string, op session.Operation) (Timer, error) {
-	t := Timer{
-		Operation: op, State: templates.RenewalStatePath, Dial: dialLocal,
+	config, err := resident.Load(file, "apply", validateConfig)
+	return Timer{
+		Config: config, Operation: op, State: templates.RenewalStatePath,
 		TakeTurn: turnBy((*schedule.Records).TakeRenewal), TakeLongTurn: turnBy((*schedule.Records).TakeDefragmentation),
-	}
-	data, err := os.ReadFile(file)
-	if err == nil {
-		err = json.Unmarshal(data, &t.Config)
-	}
-	if err == nil {
-		_, err = window.Parse(t.Config.Window)
-	}
-	if err == nil {
-		_, err = window.Parse(t.Config.DefragmentWindow)
-	}
-	if _, bad := netip.ParseAddr(t.Config.Address); err == nil && (bad != nil || t.Config.Host == "" || t.Config.Lifetime <= 0) {
-		err = errors.New("it lacks the host, its address or the lifetime")
-	}
-	if err != nil {
-		return t, fmt.Errorf("%s: %w\nrun: ha-install apply INVENTORY, which writes it", file, err)
-	}
-	return t, nil
+	}, err
 }
 
-func dialLocal(_ context.Context, _ *inventory.Cluster, ih inventory.Host, _ string) (host.Host, error) {
-	return sshhost.Local(ih.Name), nil
+func validateConfig(c templates.RenewalConfig) error {
+	for _, hours := range []string{c.Window, c.DefragmentWindow} {
+		if _, err := window.Parse(hours); err != nil {
+			return err
+		}
+	}
+	if _, err := netip.ParseAddr(c.Address); err != nil || c.Host == "" || c.Lifetime <= 0 {
+		return errors.New("it lacks the host, its address or the lifetime")
+	}
+	return nil
 }
 
-// openRecords reads from the master's own member, with quorum.
-func openRecords(ctx context.Context, s *session.Session) (*schedule.Records, schedule.View, error) {
-	cfg, err := s.EtcdTLS(ctx, s.Cluster.Spec.Hosts[0])
-	if err != nil {
-		return nil, schedule.View{}, err
-	}
-	records, err := schedule.Open(ctx, "https://"+layout.LocalEtcd(s.Cluster.Spec.Hosts[0].Family()), cfg)
-	if err != nil {
-		return nil, schedule.View{}, err
-	}
-	view, err := records.ReadView(ctx)
-	if err != nil {
-		records.Close()
-	}
-	return records, view, err
+func (t Timer) master() resident.Master {
+	c := t.Config
+	family := inventory.Host{Address: c.Address, InternalAddress: c.Address}.Family()
+	return resident.Master{Cluster: c.Cluster, Family: family, Name: c.Host, Address: c.Address, Overrides: t.Overrides}
 }
 
 type turnTaker func(*schedule.Records, context.Context, schedule.View) (*schedule.Turn, context.Context, error)
 
-func turnBy(take turnTaker) func(context.Context, *session.Session) (context.Context, func(), error) {
-	return func(ctx context.Context, s *session.Session) (context.Context, func(), error) {
-		records, view, err := openRecords(ctx, s)
+func turnBy(take turnTaker) func(context.Context, resident.Master) (context.Context, func(), error) {
+	return func(ctx context.Context, m resident.Master) (context.Context, func(), error) {
+		member, err := m.OpenEtcd(ctx)
 		if err != nil {
 			return nil, nil, err
 		}
-		turn, working, err := take(records, ctx, view)
+		turn, working, err := take(member.Records, ctx, member.View)
 		if err != nil {
-			records.Close()
+			member.Close()
 			return nil, nil, err
 		}
-		return working, func() { turn.End(ctx); records.Close() }, nil
+		return working, func() { turn.End(ctx); member.Close() }, nil
 	}
 }
 
-// connect returns a session whose only host is this master.
 func (t Timer) connect(ctx context.Context) *ownRenewal {
-	c, ih := &inventory.Cluster{}, inventory.Host{Name: t.Config.Host, Address: t.Config.Address, InternalAddress: t.Config.Address, Role: inventory.RoleControlPlane}
-	c.Metadata.Name, c.Spec.Hosts = t.Config.Cluster, []inventory.Host{ih}
-	s := session.Connect(ctx, c, "", t.Dial)
-	s.Operation = t.Operation
-	return &ownRenewal{Session: s, self: ih, lifetime: t.Config.Lifetime}
+	s, self := t.master().Connect(ctx, t.Operation)
+	return &ownRenewal{Session: s, self: self, lifetime: t.Config.Lifetime}
 }
 
 // Check verifies that this master could do its work: etcd answers, and for a renewal it has the keys of its CAs.
@@ -121,9 +93,9 @@ func (t Timer) Check(ctx context.Context) error {
 			return err
 		}
 	}
-	records, _, err := openRecords(ctx, r.Session)
+	member, err := t.master().OpenEtcd(ctx)
 	if err == nil {
-		records.Close()
+		member.Close()
 	}
 	return err
 }
@@ -151,7 +123,7 @@ func (t Timer) renew(ctx context.Context, run *phase.Runner, last schedule.State
 	r := t.connect(ctx)
 	defer r.Close()
 	now.Outcome, err = t.renewIfDue(ctx, r, run)
-	if w, waits := errors.AsType[waiting](err); waits { // a failure stays on record until the next attempt
+	if w, waits := whyWaiting(err); waits { // a failure stays on record until the next attempt
 		now.Outcome, now.Err, err = string(w), last.Err, nil
 	}
 	if err = errors.Join(err, r.obstacles); err != nil {
@@ -164,6 +136,17 @@ func (t Timer) renew(ctx context.Context, run *phase.Runner, last schedule.State
 type waiting string
 
 func (w waiting) Error() string { return string(w) }
+
+// whyWaiting also takes another master's turn, and an operator's lock, for reasons to wait.
+func whyWaiting(err error) (waiting, bool) {
+	if locked, is := errors.AsType[*session.LockedError](err); is {
+		return waiting("waits for " + locked.Holder.String()), true
+	}
+	if errors.Is(err, schedule.ErrTaken) {
+		return "waits for its turn", true
+	}
+	return errors.AsType[waiting](err)
+}
 
 func (t Timer) renewIfDue(ctx context.Context, r *ownRenewal, run *phase.Runner) (string, error) {
 	p, err := r.plan(ctx)
@@ -181,25 +164,19 @@ func (t Timer) renewIfDue(ctx context.Context, r *ownRenewal, run *phase.Runner)
 	if err := r.requireIdle(ctx); err != nil {
 		return "", err
 	}
-	working, end, err := t.TakeTurn(ctx, r.Session)
+	working, end, err := t.TakeTurn(ctx, t.master())
 	switch {
 	case err == nil:
 		defer end()
 	case p.need == urgent: // expired certificates may be why etcd does not answer
 		working = ctx
-	case errors.Is(err, schedule.ErrTaken):
-		return "", waiting("waits for its turn")
 	default:
 		return "", err
 	}
 	if err := r.mayBegin(working, p); err != nil {
 		return "", err
 	}
-	err = r.workflow(&p).Run(working, r.Session, nil, run)
-	if locked, is := errors.AsType[*session.LockedError](err); is {
-		return "", waiting("waits for " + locked.Holder.String())
-	}
-	if err != nil {
+	if err := r.workflow(&p).Run(working, r.Session, nil, run); err != nil {
 		return "", err
 	}
 	return p.String(), nil

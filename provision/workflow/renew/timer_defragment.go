@@ -56,7 +56,7 @@ func (t Timer) defragment(ctx context.Context, run *phase.Runner, now *schedule.
 	case err == nil:
 		outcome, err = t.defragmentInTurn(ctx, r, run, member, now)
 	}
-	if w, waits := errors.AsType[waiting](err); waits { // a failure stays on record
+	if w, waits := whyWaiting(err); waits { // a failure stays on record
 		outcome, err = "the defragmentation "+string(w), nil
 	}
 	record.Outcome = outcome
@@ -75,10 +75,7 @@ func (t Timer) defragmentInTurn(ctx context.Context, r *ownRenewal, run *phase.R
 		return "", err
 	}
 	// The turn comes before the checks of health, which another master's turn would fail.
-	working, end, err := t.TakeLongTurn(ctx, r.Session)
-	if errors.Is(err, schedule.ErrTaken) {
-		return "", waiting("waits for its turn")
-	}
+	working, end, err := t.TakeLongTurn(ctx, t.master())
 	if err != nil {
 		return "", err
 	}
@@ -99,11 +96,7 @@ func (t Timer) defragmentInTurn(ctx context.Context, r *ownRenewal, run *phase.R
 		now.Defragmentation = schedule.Defragmentation{Began: time.Now().UTC(), Err: schedule.Interrupted}
 		return now.Write(t.State)
 	}
-	err = all.workflow(begin).Run(working, r.Session, nil, run)
-	if locked, is := errors.AsType[*session.LockedError](err); is {
-		return "", waiting("waits for " + locked.Holder.String())
-	}
-	if err != nil {
+	if err := all.workflow(begin).Run(working, r.Session, nil, run); err != nil {
 		return "", err
 	}
 	after, err := r.Etcd.MemberStatus(working, r.self.Name)

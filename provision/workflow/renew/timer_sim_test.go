@@ -16,7 +16,7 @@ import (
 	"github.com/ha-install/ha-install/provision/base/phase"
 	"github.com/ha-install/ha-install/provision/machine/certs"
 	"github.com/ha-install/ha-install/provision/remote/host"
-	"github.com/ha-install/ha-install/provision/run/session"
+	"github.com/ha-install/ha-install/provision/run/resident"
 	"github.com/ha-install/ha-install/provision/run/state"
 	"github.com/ha-install/ha-install/provision/workflow/renew"
 	"github.com/ha-install/ha-install/provision/workflow/rotate"
@@ -35,8 +35,8 @@ func timerOn(w *sim.World, c *inventory.Cluster, name string) renew.Timer {
 	return renew.Timer{Config: templates.RenewalConfigOf(c, ih), State: filepath.Join(w.TempDir(), name+".json"), Dial: w.Dial, TakeTurn: turnWith(nil)}
 }
 
-func turnWith(err error) func(context.Context, *session.Session) (context.Context, func(), error) {
-	return func(ctx context.Context, _ *session.Session) (context.Context, func(), error) {
+func turnWith(err error) func(context.Context, resident.Master) (context.Context, func(), error) {
+	return func(ctx context.Context, _ resident.Master) (context.Context, func(), error) {
 		return ctx, func() {}, err
 	}
 }

@@ -25,11 +25,6 @@ type selfCheck struct {
 	warnsOfDestinations bool
 }
 
-var (
-	backupCheck  = selfCheck{job: "scheduled backups", verb: "backup", config: templates.BackupConfigPath}
-	renewalCheck = selfCheck{job: "renewals of certificates", verb: "certs", config: templates.RenewalConfigPath}
-)
-
 // command has systemd start the program's own check, which reads from etcd. Over SSH, SELinux
 // would confine the program less than under its timer. The properties are those of the service that
 // decide what the program may do.
@@ -51,7 +46,7 @@ func backupCheckFor(k *node.Kit) selfCheck {
 	_, bare := k.SplitByInService(k.Remaining(k.Cluster.ControlPlanes()))
 	joinsMasters := k.Established && len(bare) > 0
 	setsUp := k.Verb() == "backup schedule" || k.Verb() == "apply" && !joinsMasters
-	c := backupCheck
+	c := selfCheck{job: "scheduled backups", verb: "backup", config: templates.BackupConfigPath}
 	c.warnsOfDestinations = len(b.Copies) > 0 && (!setsUp || b.ByDefault())
 	return c
 }

@@ -56,7 +56,7 @@ func whyUnscheduled(c *inventory.Cluster) string {
 // Stages sets up scheduled backups on every master, or removes them if the inventory turns them off.
 func Stages(k *node.Kit) []phase.Stage {
 	b, masters := k.Cluster.Spec.Backup, k.Cluster.ControlPlanes()
-	have := slices.DeleteFunc(slices.Clone(masters), func(ih inventory.Host) bool { return !k.Facts[ih.Name].HasBackupSchedule() })
+	have := mastersWith(k, node.BackupTimer)
 	switch {
 	case b.IsOff() && len(have) > 0:
 		return []phase.Stage{k.InParallel(have, removeBackupTimer)}
@@ -114,7 +114,7 @@ func tellLeftOut(s *session.Session) phase.Phase {
 func backupTimer(k *node.Kit) timer {
 	s := k.Session
 	return timer{
-		phase: declared.BackupsName, units: declared.BackupUnits(s.Cluster), check: backupCheckFor(k), program: program,
+		Timer: node.BackupTimer, units: declared.BackupUnits(s.Cluster), check: backupCheckFor(k), program: program,
 		declare: func(ctx context.Context, d declared.Host, labelled bool) (declared.Set, error) {
 			keys, err := copyCredentials(ctx, s)
 			if err != nil {
@@ -139,21 +139,5 @@ func backupTimer(k *node.Kit) timer {
 	}
 }
 
-// removeBackupTimer removes the timer from a master.
-func removeBackupTimer(k *node.Kit, ih inventory.Host) phase.Phase {
-	h := k.On(ih.Name)
-	return phase.Phase{
-		Name: "unschedule", Host: ih.Name,
-		Done: func(ctx context.Context) (bool, error) {
-			there, err := node.HasBackupSchedule(ctx, h)
-			return !there, err
-		},
-		Do: func(ctx context.Context) error {
-			return node.RemoveBackupSchedule(ctx, h)
-		},
-		Explain: phase.Explains(phase.Change{
-			Kind: phase.ChangeClean, Name: templates.BackupTimer,
-			Text: "stopped, disabled and removed, with the program that it runs and the keys of copies; backups stay in " + templates.BackupDir,
-		}),
-	}
-}
+var removeBackupTimer = removal(node.BackupTimer, "unschedule",
+	"stopped, disabled and removed, with the program that it runs and the keys of copies; backups stay in "+templates.BackupDir)

@@ -2,34 +2,25 @@ package timers
 
 import (
 	"context"
-	"os"
-	"path/filepath"
 	"regexp"
 
 	"github.com/ha-install/ha-install/provision/backup"
 	"github.com/ha-install/ha-install/provision/machine/layout"
 	"github.com/ha-install/ha-install/provision/run/gatekeeper"
+	"github.com/ha-install/ha-install/provision/run/resident"
 	"github.com/ha-install/ha-install/provision/run/state"
 	"github.com/ha-install/ha-install/provision/step/node"
 	"github.com/ha-install/ha-install/templates"
 )
 
-// localFiles reads files on the local machine.
-type localFiles struct{ root string }
-
-func (l localFiles) ReadFile(_ context.Context, path string) ([]byte, error) {
-	return os.ReadFile(filepath.Join(l.root, path))
-}
-
 // localMaster is the local master as the source of a backup.
 type localMaster struct {
-	localFiles
-	cluster string
+	resident.Master
 	carried *templates.Carried
 }
 
 func (m localMaster) CommonSecrets(ctx context.Context) (*node.Secrets, error) {
-	secrets, err := node.ReadSecrets(ctx, m, m.cluster, m.carried)
+	secrets, err := node.ReadSecrets(ctx, m, m.Cluster, m.carried)
 	if err == nil {
 		secrets.Carried = append(secrets.Carried, gatekeeper.Archived(ctx, m)...)
 	}
@@ -38,7 +29,7 @@ func (m localMaster) CommonSecrets(ctx context.Context) (*node.Secrets, error) {
 
 func (m localMaster) CAFingerprint(ctx context.Context) string {
 	seen, err := state.ReadMarker(ctx, m)
-	if err != nil || seen.Cluster != m.cluster {
+	if err != nil || seen.Cluster != m.Cluster {
 		return ""
 	}
 	return seen.CASHA256

@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"github.com/ha-install/ha-install/provision/machine/layout"
+	"github.com/ha-install/ha-install/provision/run/resident"
 	"github.com/ha-install/ha-install/provision/run/state"
 	"github.com/ha-install/ha-install/provision/step/node"
 	"github.com/ha-install/ha-install/templates"
@@ -31,7 +32,7 @@ func TestAMasterReadsItsOwnSecrets(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	m := localMaster{localFiles{root}, "prod", nil}
+	m := localMaster{resident.Master{Cluster: "prod", Root: root}, nil}
 	if _, err := m.CommonSecrets(t.Context()); !errors.Is(err, fs.ErrNotExist) || m.CAFingerprint(t.Context()) != "" || m.RunningVersion(t.Context(), "") != "" {
 		t.Errorf("of a bare host: %v", err)
 	}
@@ -48,7 +49,7 @@ func TestAMasterReadsItsOwnSecrets(t *testing.T) {
 	if f, v := m.CAFingerprint(t.Context()), m.RunningVersion(t.Context(), ""); f != "abc" || v != "v1.36.3" {
 		t.Errorf("fingerprint %q, version %q", f, v)
 	}
-	other := localMaster{localFiles{root}, "test", nil}
+	other := localMaster{resident.Master{Cluster: "test", Root: root}, nil}
 	if _, err := other.CommonSecrets(t.Context()); !errors.Is(err, state.ErrNotOurs) || other.CAFingerprint(t.Context()) != "" {
 		t.Errorf("of another cluster's host: %v", err)
 	}

@@ -61,7 +61,7 @@ func (t ScheduledRun) connectToWatch(ctx context.Context) (*clientv3.Client, err
 		return nil, err
 	}
 	return clientv3.New(clientv3.Config{
-		Endpoints: []string{t.endpoint()}, TLS: cfg, Logger: zap.NewNop(), Context: ctx,
+		Endpoints: []string{t.master().EtcdURL()}, TLS: cfg, Logger: zap.NewNop(), Context: ctx,
 		DialTimeout: etcd.DialTimeout, DialKeepAliveTime: watchPing, DialKeepAliveTimeout: watchPing,
 		DialOptions: []grpc.DialOption{grpc.WithStaticStreamWindowSize(watchWindow), grpc.WithStaticConnWindowSize(watchWindow)},
 	})

@@ -54,19 +54,19 @@ func renewalTimerJobs(c *inventory.Cluster) string {
 // RenewalStages gives every master the timer that renews its certificates and defragments its etcd member,
 // if the inventory asks for either. Otherwise it removes the timer from the masters that have one.
 func RenewalStages(k *node.Kit) []phase.Stage {
-	masters := k.Cluster.ControlPlanes()
 	if templates.NeedsRenewalTimer(k.Cluster) {
-		return []phase.Stage{k.InSequence(masters, renewalTimer(k.Cluster).install)}
+		return []phase.Stage{k.InSequence(k.Cluster.ControlPlanes(), renewalTimer(k.Cluster).install)}
 	}
-	if masters = slices.DeleteFunc(masters, func(ih inventory.Host) bool { return !k.Facts[ih.Name].HasRenewalTimer() }); len(masters) == 0 {
-		return nil
+	if have := mastersWith(k, node.RenewalTimer); len(have) > 0 {
+		return []phase.Stage{k.InParallel(have, removeRenewalTimer)}
 	}
-	return []phase.Stage{k.InParallel(masters, removeRenewalTimer)}
+	return nil
 }
 
 func renewalTimer(c *inventory.Cluster) timer {
 	return timer{
-		phase: node.RenewalTimerPhase, units: []string{templates.RenewalTimer}, check: renewalCheck, program: renewalProgram,
+		Timer: node.RenewalTimer, units: []string{templates.RenewalTimer}, program: renewalProgram,
+		check: selfCheck{job: "renewals of certificates", verb: "certs", config: templates.RenewalConfigPath},
 		declare: func(_ context.Context, d declared.Host, labelled bool) (declared.Set, error) {
 			return d.Renewal(labelled)
 		},
@@ -78,15 +78,5 @@ func renewalTimer(c *inventory.Cluster) timer {
 	}
 }
 
-func removeRenewalTimer(k *node.Kit, ih inventory.Host) phase.Phase {
-	return phase.Phase{
-		Name: "renewal-timer-off", Host: ih.Name,
-		Do: func(ctx context.Context) error {
-			return node.RemoveRenewalTimer(ctx, k.On(ih.Name))
-		},
-		Explain: phase.Explains(phase.Change{
-			Kind: phase.ChangeClean, Name: templates.RenewalTimer,
-			Text: "stopped, disabled and removed; the certificates no longer renew themselves",
-		}),
-	}
-}
+var removeRenewalTimer = removal(node.RenewalTimer, "renewal-timer-off",
+	"stopped, disabled and removed; the certificates no longer renew themselves")

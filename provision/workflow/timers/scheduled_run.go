@@ -1,13 +1,13 @@
 package timers
 
 import (
-	"context"
-	"crypto/tls"
+	"errors"
+	"fmt"
+	"path/filepath"
 	"time"
 
-	"github.com/ha-install/ha-install/provision/backup/schedule"
-	"github.com/ha-install/ha-install/provision/machine/layout"
-	"github.com/ha-install/ha-install/provision/run/session"
+	"github.com/ha-install/ha-install/inventory"
+	"github.com/ha-install/ha-install/provision/run/resident"
 	"github.com/ha-install/ha-install/templates"
 )
 
@@ -18,8 +18,7 @@ type ScheduledRun struct {
 	State   string // path of the file that records the outcome
 
 	// Overrides for tests; leave them zero on a real master.
-	Root     string // prefix for the paths of the cluster's files
-	Endpoint string // of this master's etcd
+	resident.Overrides
 	Disk     func() (free, total int64)
 	Now      func() time.Time
 	Receiver func(master string) string // the address at which a master receives copies
@@ -33,30 +32,21 @@ func (t ScheduledRun) now() time.Time {
 }
 
 func (t ScheduledRun) master() localMaster {
-	return localMaster{localFiles{t.Root}, t.Config.Cluster, t.Config.Carried}
-}
-
-func (t ScheduledRun) endpoint() string {
-	if t.Endpoint != "" {
-		return t.Endpoint
-	}
-	return "https://" + layout.LocalEtcd(t.Config.Family)
-}
-
-func (t ScheduledRun) open(ctx context.Context) (*schedule.Records, *tls.Config, error) {
-	cfg, err := session.EtcdClientTLS(ctx, t.master())
-	if err != nil {
-		return nil, nil, err
-	}
-	records, err := schedule.Open(ctx, t.endpoint(), cfg)
-	return records, cfg, err
+	return localMaster{resident.Master{Cluster: t.Config.Cluster, Family: t.Config.Family, Overrides: t.Overrides}, t.Config.Carried}
 }
 
 // LoadScheduledRun reads the configuration of a scheduled run on a master.
 func LoadScheduledRun(config, version string) (ScheduledRun, error) {
-	c, err := schedule.ReadConfig(config)
+	c, err := resident.Load(config, "backup schedule", validateConfig)
 	return ScheduledRun{Config: c, Version: version, State: templates.BackupStatePath}, err
 }
 
-// ScheduledRunConfig is the path of a scheduled run's configuration on a master.
-const ScheduledRunConfig = templates.BackupConfigPath
+func validateConfig(c templates.BackupConfig) error {
+	if c.Cluster == "" || c.Every < time.Second || c.Keep < 1 || !filepath.IsAbs(c.Directory) {
+		return errors.New("no cluster, schedule, number to keep or directory")
+	}
+	if _, err := inventory.ParseCalendar(c.Cron); c.Cron != "" && err != nil {
+		return fmt.Errorf("cron: %w", err)
+	}
+	return nil
+}

@@ -18,8 +18,8 @@ import (
 
 // timer is a job that the masters do by themselves, with a copy of this program.
 type timer struct {
-	phase   string
-	units   []string
+	node.Timer
+	units   []string // those that the inventory wants to run
 	check   selfCheck
 	program programFinder
 	// declare returns all but the program.
@@ -28,9 +28,30 @@ type timer struct {
 	annotate func(context.Context, []phase.Change) ([]phase.Change, error)
 }
 
+// removal returns the step that takes a timer off a master. text is its entry in a plan.
+func removal(t node.Timer, name, text string) func(*node.Kit, inventory.Host) phase.Phase {
+	return func(k *node.Kit, ih inventory.Host) phase.Phase {
+		h := k.On(ih.Name)
+		return phase.Phase{
+			Name: name, Host: ih.Name,
+			Done: func(ctx context.Context) (bool, error) {
+				there, err := t.IsOn(ctx, h)
+				return !there, err
+			},
+			Do:      func(ctx context.Context) error { return t.Remove(ctx, h) },
+			Explain: phase.Explains(phase.Change{Kind: phase.ChangeClean, Name: t.Unit, Text: text}),
+		}
+	}
+}
+
+// mastersWith returns the masters on which the survey has found a timer.
+func mastersWith(k *node.Kit, t node.Timer) []inventory.Host {
+	return slices.DeleteFunc(k.Cluster.ControlPlanes(), func(ih inventory.Host) bool { return !k.Facts[ih.Name].Has(t) })
+}
+
 // install uploads the files, and starts the units once the program has passed its check.
 func (t timer) install(k *node.Kit, ih inventory.Host) phase.Phase {
-	p := declared.Step(t.phase, k.On(ih.Name), func(ctx context.Context) (declared.Set, error) { return t.set(ctx, k, ih) },
+	p := declared.Step(t.Name, k.On(ih.Name), func(ctx context.Context) (declared.Set, error) { return t.set(ctx, k, ih) },
 		func(ctx context.Context, is declared.State) ([]phase.Change, error) { return t.explain(ctx, k, ih, is) })
 	p.Do = func(ctx context.Context) error {
 		s, err := t.set(ctx, k, ih)
@@ -76,7 +97,7 @@ func (t timer) sendProgram(k *node.Kit, ih inventory.Host) phase.Phase {
 			if err != nil {
 				return err
 			}
-			if _, err := hostfiles.MarkPending(ctx, h, t.phase, due); err != nil {
+			if _, err := hostfiles.MarkPending(ctx, h, t.Name, due); err != nil {
 				return err
 			}
 			_, err = host.UploadAll(ctx, h, due)

@@ -44,26 +44,21 @@ func (t ScheduledRun) Check(ctx context.Context) error {
 	if _, err := t.seal(ctx); err != nil {
 		return err
 	}
-	records, _, err := t.open(ctx)
+	member, err := t.master().OpenEtcd(ctx)
 	if err != nil {
 		return err
 	}
-	defer records.Close()
-	if _, err := records.ReadView(ctx); err != nil {
-		return err
-	}
+	defer member.Close()
 	return t.checkCopies(ctx)
 }
 
 func (t ScheduledRun) runTick(ctx context.Context, run *phase.Runner, s *schedule.State) (outcome string, err error) {
-	k := &tick{ScheduledRun: t, state: s}
-	if k.records, k.tls, err = t.open(ctx); err != nil {
+	member, err := t.master().OpenEtcd(ctx)
+	if err != nil {
 		return "", err
 	}
-	defer k.records.Close()
-	if k.view, err = k.records.ReadView(ctx); err != nil {
-		return "", err
-	}
+	defer member.Close()
+	k := &tick{ScheduledRun: t, records: member.Records, tls: member.TLS, view: member.View, state: s}
 	k.noteSubject(ctx)
 	d, err := k.decide(ctx)
 	if err != nil {
@@ -98,7 +93,7 @@ func (k *tick) decide(ctx context.Context) (schedule.Decision, error) {
 	for _, s := range k.takenHere(held) {
 		taken = append(taken, s.Base.Manifest.Time)
 	}
-	calendar, _ := inventory.ParseCalendar(k.Config.Cron) // nil for an interval; ReadConfig has validated it
+	calendar, _ := inventory.ParseCalendar(k.Config.Cron) // nil for an interval; LoadScheduledRun has validated it
 	d := schedule.Decide(schedule.Facts{
 		Now: k.now(), Every: k.Config.Every, Calendar: calendar, Grace: k.Config.Grace(),
 		Self: k.view.Self.Name, Masters: k.view.Names(), Last: k.view.Last,

@@ -113,7 +113,7 @@ func (k *tick) targets() []etcd.Target {
 			TLS: func(context.Context) (*tls.Config, error) { return k.tls, nil },
 		}
 		if m.ID == k.view.Self.ID {
-			target.ClientURL = k.endpoint()
+			target.ClientURL = k.master().EtcdURL()
 		}
 		targets = append(targets, target)
 	}
