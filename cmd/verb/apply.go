@@ -71,7 +71,7 @@ Without a terminal it does not ask. --plan FILE runs a plan saved by
 			return err
 		}
 		task := approval.Task{
-			Workflow: apply.WorkflowWith(options), Cluster: cluster, Base: base, Flags: flags,
+			Workflow: apply.Workflow(options), Cluster: cluster, Base: base, Flags: flags,
 			Unchanged: "nothing to change",
 		}
 		if err := approve.Run(c, args, task); err != nil {

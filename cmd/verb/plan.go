@@ -48,7 +48,7 @@ exits with the same code as apply.
 		if err != nil {
 			return err
 		}
-		task := approval.Task{Workflow: apply.WorkflowWith(options), Cluster: cluster, Base: base, Flags: flags}
+		task := approval.Task{Workflow: apply.Workflow(options), Cluster: cluster, Base: base, Flags: flags}
 		plan, err := task.Plan(c)
 		if err == nil && out != "" {
 			err = savePlan(out, plan)

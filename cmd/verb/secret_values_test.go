@@ -43,7 +43,7 @@ func TestAValueThatTheAPIQuotesStaysOutOfTheJournals(t *testing.T) {
 		ctx := w.Begin(t.Context(), nil)
 		s := session.Connect(ctx, c, dir, w.Dial)
 		defer func() { _ = s.Close() }()
-		err := apply.Workflow().Run(ctx, s, nil, &phase.Runner{})
+		err := apply.Workflow(apply.Options{}).Run(ctx, s, nil, &phase.Runner{})
 		for _, master := range c.ControlPlanes() {
 			journals := fmt.Sprint(w.Host(master.Name).Journals)
 			if !strings.Contains(journals, "{Value:(hidden)}") || strings.Contains(journals, "0417723") {

@@ -149,7 +149,7 @@ func wantNoSecret(t *testing.T, where, text string) {
 
 // failingOnce returns apply, in which each step says text and fails with it the first time that it has work.
 func failingOnce(text string, failed *sync.Map) session.Workflow {
-	w := apply.Workflow()
+	w := apply.Workflow(apply.Options{})
 	open := w.Open
 	w.Open = func(ctx context.Context, s *session.Session) (session.Job, error) {
 		job, err := open(ctx, s)

@@ -115,7 +115,7 @@ func (o *Operator) overtaken(colleague session.Workflow) error {
 		defer func() { _ = s.Close() }()
 		return w.Run(ctx, s, nil, &phase.Runner{})
 	}
-	own := apply.Workflow()
+	own := apply.Workflow(apply.Options{})
 	open := own.Open
 	own.Open = func(ctx context.Context, s *session.Session) (session.Job, error) {
 		if err := run(colleague); err != nil {

@@ -28,14 +28,9 @@ import (
 
 // Steps installs the addons in order, and then deletes what no addon has any more. The check belongs
 // before a run's first change: it refuses what the stages would refuse later.
-func Steps(k *node.Kit, consent Consent) (phase.Check, []phase.Stage) {
-	check, stages, last := StepsOfRun(k, consent, false)
-	return check, append(stages, last...)
-}
-
-// StepsOfRun is Steps for a run that has more to do after the addons. last belongs at its end, and reports the addons
-// that were left alone. repair means that the inventory is the last applied one, so that the check refuses nothing.
-func StepsOfRun(k *node.Kit, consent Consent, repair bool) (check phase.Check, stages, last []phase.Stage) {
+// last belongs at the run's end, and reports the addons that were left alone. repair means that the inventory
+// is the last applied one, so that the check refuses nothing.
+func Steps(k *node.Kit, consent Consent, repair bool) (check phase.Check, stages, last []phase.Stage) {
 	r := &run{Kit: k, consent: consent, repair: repair}
 	if len(k.Addons) > 0 { // a gate, so that a plan fails only if it has nothing to change
 		last = []phase.Stage{phase.One(phase.Phase{Name: "addons", Gate: []phase.Check{{Name: "all addons to be applied", Run: r.reportHeld}}})}

@@ -29,8 +29,6 @@ type Kit struct {
 	Facts         map[string]HostFacts // by host
 	MovedFrom     []string             // the former addresses of hosts; set by migrate addresses
 	renderCache   sync.Map             // cache of kubeadm documents and network manifests
-	// Deprecated: call SurveyForPreview.
-	PlansAsAdopted bool
 	StartingPoint
 	prediction
 }

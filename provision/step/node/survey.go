@@ -29,7 +29,7 @@ func (k *Kit) FindStartingPoint(ctx context.Context) error {
 }
 
 // Survey reads every host and stores the facts and the starting point in the kit.
-func (k *Kit) Survey(ctx context.Context) error { return k.survey(ctx, k.PlansAsAdopted) }
+func (k *Kit) Survey(ctx context.Context) error { return k.survey(ctx, false) }
 
 // SurveyForPreview is Survey for a verb whose plan may be read before the cluster is adopted.
 func (k *Kit) SurveyForPreview(ctx context.Context) error { return k.survey(ctx, true) }

@@ -77,7 +77,7 @@ func (s shop) apply(all manifests, consent addons.Consent) (phase.Tally, string,
 			said = append(said, e.Message)
 		}
 	}}
-	err := apply.WorkflowWith(apply.Options{Consent: consent}).Run(ctx, sess, nil, &run)
+	err := apply.Workflow(apply.Options{Consent: consent}).Run(ctx, sess, nil, &run)
 	return run.Tally(), strings.Join(said, "\n"), err
 }
 
@@ -175,15 +175,15 @@ func TestASavedPlanNamesDependentsAndIsNoConsent(t *testing.T) {
 		ctx := s.Begin(s.t.Context(), nil)
 		sess := session.Connect(ctx, s.cluster(manifests{"db": {settings}}), s.dir, s.Dial)
 		defer sess.Close()
-		consenting := apply.WorkflowWith(apply.Options{Consent: addons.Consent{DeleteData: []string{"db"}}})
-		if _, err := apply.Workflow().Plan(ctx, sess, nil); !errors.As(err, new(*failure.ConflictError)) {
+		consenting := apply.Workflow(apply.Options{Consent: addons.Consent{DeleteData: []string{"db"}}})
+		if _, err := apply.Workflow(apply.Options{}).Plan(ctx, sess, nil); !errors.As(err, new(*failure.ConflictError)) {
 			s.t.Errorf("a plan without consent: %v", err)
 		}
 		plan, err := consenting.Plan(ctx, sess, nil)
 		if text := fmt.Sprint(plan.Steps); err != nil || !strings.Contains(text, "Database shop/orders is deleted") || !strings.Contains(text, "shop/orders-1 is deleted with its owner") {
 			s.t.Fatalf("the plan is %s, %v", text, err)
 		}
-		if err := apply.Workflow().Run(ctx, sess, &plan, &phase.Runner{}); !errors.As(err, new(*failure.ConflictError)) {
+		if err := apply.Workflow(apply.Options{}).Run(ctx, sess, &plan, &phase.Runner{}); !errors.As(err, new(*failure.ConflictError)) {
 			s.t.Errorf("the saved plan without consent: %v", err)
 		}
 		s.set("persistentvolumeclaims", "shop", "orders-2", "metadata: {labels: {database: orders}}")
@@ -222,7 +222,7 @@ func TestAnUnreadableAddonDelaysNoRepair(t *testing.T) {
 				s.t.Error("apply waits for", e.Message)
 			}
 		}}
-		if err := apply.Workflow().Run(ctx, sess, nil, &run); err != nil || run.Tally().Changed > 0 {
+		if err := apply.Workflow(apply.Options{}).Run(ctx, sess, nil, &run); err != nil || run.Tally().Changed > 0 {
 			s.t.Errorf("%d steps changed, %v", run.Tally().Changed, err)
 		}
 	})

@@ -26,11 +26,11 @@ func (s shop) applyAsPlanned(c *inventory.Cluster) error {
 	ctx := s.Begin(s.t.Context(), nil)
 	sess := session.Connect(ctx, c, s.dir, s.Dial)
 	defer func() { _ = sess.Close() }()
-	plan, err := apply.Workflow().Plan(ctx, sess, nil)
+	plan, err := apply.Workflow(apply.Options{}).Plan(ctx, sess, nil)
 	if err != nil {
 		return err
 	}
-	return apply.Workflow().Run(ctx, sess, &plan, &phase.Runner{})
+	return apply.Workflow(apply.Options{}).Run(ctx, sess, &plan, &phase.Runner{})
 }
 
 func (s shop) write(file, text string) {

@@ -93,7 +93,7 @@ func TestAJobIsMadeAnewOnceItHasFinished(t *testing.T) {
 		ctx := s.Begin(s.t.Context(), nil)
 		sess := session.Connect(ctx, s.cluster(with("second")), s.dir, s.Dial)
 		defer func() { _ = sess.Close() }()
-		plan, err := apply.Workflow().Plan(ctx, sess, nil)
+		plan, err := apply.Workflow(apply.Options{}).Plan(ctx, sess, nil)
 		if text := fmt.Sprint(plan.Steps); err != nil || !strings.Contains(text, "-  a: first\n+  a: second") || !strings.Contains(text, "Job shop/load is deleted and created anew") {
 			s.t.Errorf("the plan is %s, %v", text, err)
 		}

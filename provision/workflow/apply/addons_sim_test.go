@@ -44,7 +44,7 @@ func applyDropping(ctx context.Context, w *sim.World, c *inventory.Cluster, dir 
 	s := session.Connect(ctx, c, dir, w.Dial)
 	defer s.Close()
 	var run phase.Runner
-	err := apply.WorkflowWith(apply.Options{Consent: addons.Consent{Drop: []string{addon}}}).Run(ctx, s, nil, &run)
+	err := apply.Workflow(apply.Options{Consent: addons.Consent{Drop: []string{addon}}}).Run(ctx, s, nil, &run)
 	return run.Tally(), err
 }
 

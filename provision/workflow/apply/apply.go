@@ -14,19 +14,16 @@ import (
 	"github.com/ha-install/ha-install/templates/timing"
 )
 
-// Workflow converges the hosts on the inventory. It installs and verifies a cluster,
-// finishes an interrupted run, or changes nothing. It goes on without a few bad workers,
-// and names them in its error.
-func Workflow() session.Workflow { return WorkflowWith(Options{}) }
-
 // Options are what apply takes beside the inventory.
 type Options struct {
 	Consent   addons.Consent  // to what may be deleted
 	Workloads cordon.Patience // for the pods that leave a Node before it gets a taint
 }
 
-// WorkflowWith is Workflow with options.
-func WorkflowWith(o Options) session.Workflow {
+// Workflow converges the hosts on the inventory. It installs and verifies a cluster,
+// finishes an interrupted run, or changes nothing. It goes on without a few bad workers,
+// and names them in its error.
+func Workflow(o Options) session.Workflow {
 	return session.Workflow{Verb: "apply", Open: func(ctx context.Context, s *session.Session) (session.Job, error) {
 		s.AllowDropouts()
 		k, err := node.Open(ctx, s)
@@ -59,7 +56,7 @@ func ownStages(first *opening, o Options, missing unavailable) []phase.Stage {
 	var installAddons, reportAddons phase.List // only apply has them: a repair must neither wait for addons, nor remove any
 	if missing.addons == nil {                 // otherwise all addons would seem to be dropped
 		var consented phase.Check
-		consented, installAddons, reportAddons = addons.StepsOfRun(k, o.Consent, isApplied(k, k.Admission().Applied))
+		consented, installAddons, reportAddons = addons.Steps(k, o.Consent, isApplied(k, k.Admission().Applied))
 		in.checks = []phase.Check{consented}
 	}
 	networkIsAddon := k.Cluster.Spec.Network.CNI.Plugin == inventory.CNINone

@@ -92,7 +92,7 @@ func TestANewNameOfARunningNodeIsRefused(t *testing.T) {
 				ih.Name = strings.TrimSuffix(ih.Name, suffix) // the same machine
 				return w.Dial(ctx, c, ih, dir)
 			})
-			err := apply.Workflow().Run(ctx, sess, nil, &phase.Runner{})
+			err := apply.Workflow(apply.Options{}).Run(ctx, sess, nil, &phase.Runner{})
 			sess.Close()
 			if diff := cmp.Diff(before, w.Snapshot(nil)); err == nil || !strings.Contains(err.Error(), "cannot rename") || diff != "" {
 				t.Errorf("%v\n%.1000s", err, diff)

@@ -49,7 +49,7 @@ func TestSettingsThatARunningClusterLacksAreNamed(t *testing.T) {
 		}
 		sess := session.Connect(w.Begin(t.Context(), nil), &changed, dirs[1], w.Dial)
 		defer sess.Close()
-		if _, err := apply.Workflow().Plan(t.Context(), sess, hear); err != nil {
+		if _, err := apply.Workflow(apply.Options{}).Plan(t.Context(), sess, hear); err != nil {
 			t.Error(err)
 		}
 		if len(told) != 2 {

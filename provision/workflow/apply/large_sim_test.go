@@ -146,7 +146,7 @@ func TestAWorkerThatThePlanLeftOutIsNotChanged(t *testing.T) {
 		w.Wipe(c, "n-004")
 		s := session.Connect(w.Begin(t.Context(), nil), c, dir, w.Dial)
 		defer s.Close()
-		err = apply.Workflow().Run(t.Context(), s, &plan, &phase.Runner{})
+		err = apply.Workflow(apply.Options{}).Run(t.Context(), s, &plan, &phase.Runner{})
 		if err == nil || !strings.HasPrefix(err.Error(), "left out n-004") || len(w.Host("n-004").Images) > 0 {
 			t.Errorf("error %v, images %q", err, w.Host("n-004").Images)
 		}

@@ -42,7 +42,7 @@ func (s shop) applyCharts(consent addons.Consent, all ...inventory.Addon) (chang
 	ctx, sess := s.connect(all...)
 	defer sess.Close()
 	var run phase.Runner
-	err = apply.WorkflowWith(apply.Options{Consent: consent}).Run(ctx, sess, nil, &run)
+	err = apply.Workflow(apply.Options{Consent: consent}).Run(ctx, sess, nil, &run)
 	return run.Tally().Changed, err
 }
 
@@ -104,11 +104,11 @@ func TestAChartIsARelease(t *testing.T) {
 		a.Values = map[string]any{"greeting": "new", "given": "hunter2"}
 		ctx, sess := s.connect(a)
 		defer sess.Close()
-		plan, err := apply.Workflow().Plan(ctx, sess, nil)
+		plan, err := apply.Workflow(apply.Options{}).Plan(ctx, sess, nil)
 		if text := fmt.Sprint(plan.Steps); err != nil || !strings.Contains(text, "+  greeting: new") || strings.Contains(text, "hunter2") || strings.Contains(text, "is deleted") {
 			s.t.Fatalf("the plan is %s, %v", text, err)
 		}
-		if err := apply.Workflow().Run(ctx, sess, &plan, &phase.Runner{}); err != nil || s.history() != "1 superseded, 2 deployed" {
+		if err := apply.Workflow(apply.Options{}).Run(ctx, sess, &plan, &phase.Runner{}); err != nil || s.history() != "1 superseded, 2 deployed" {
 			s.t.Fatalf("the history is %s, %v", s.history(), err)
 		}
 		if got := s.field("configmaps", "settings", "data", "release"); got != "revision 2, upgrade true" || s.passwords() != passwords {

@@ -116,7 +116,7 @@ func TestSoftwareCrossesTheOperatorsLinkOnce(t *testing.T) {
 				if w.Latency = 20 * time.Millisecond; row.disturb != nil {
 					row.disturb(w, c)
 				}
-				sent, told := sentBy(t, w, c, dirs[0], apply.Workflow())
+				sent, told := sentBy(t, w, c, dirs[0], apply.Workflow(apply.Options{}))
 				copies := float64(sent) / float64(software)
 				if t.Logf("%.2f copies", copies); copies < row.least-0.01 || copies > row.most {
 					t.Errorf("%.2f copies, want %.1f to %.1f", copies, row.least, row.most)
@@ -144,7 +144,7 @@ func TestAnUpgradeAndAJoinSendSoftwareAtMostOnce(t *testing.T) {
 		if sent < padding || sent > padding+1000 || told != nil { // only the programs are new
 			t.Errorf("the upgrade sent %d bytes, and said %q", sent, told)
 		}
-		sent, told = sentBy(t, w, scenario.WithoutCA(ten), dirs[0], apply.Workflow())
+		sent, told = sentBy(t, w, scenario.WithoutCA(ten), dirs[0], apply.Workflow(apply.Options{}))
 		if sent > software-padding+1000 || told != nil { // running hosts have the programs
 			t.Errorf("the join sent %d bytes of %d, and said %q", sent, software, told)
 		}

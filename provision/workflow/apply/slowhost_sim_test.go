@@ -51,7 +51,7 @@ func TestPreflightTellsASlowHostFromOneThatHangs(t *testing.T) {
 				return h, err
 			})
 			defer s.Close()
-			return apply.Workflow().Run(ctx, s, nil, &phase.Runner{})
+			return apply.Workflow(apply.Options{}).Run(ctx, s, nil, &phase.Runner{})
 		}
 		if err := applyWith(50 * time.Second); err != nil {
 			t.Errorf("a slow host: %v", err)

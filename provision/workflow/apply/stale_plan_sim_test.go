@@ -83,7 +83,7 @@ func TestStalePlanIsNotApplied(t *testing.T) {
 			ctx := w.Begin(t.Context(), nil)
 			sess := session.Connect(ctx, c, dirs[0], w.Dial)
 			defer sess.Close()
-			return apply.Workflow().Run(ctx, sess, &plan, &phase.Runner{})
+			return apply.Workflow(apply.Options{}).Run(ctx, sess, &plan, &phase.Runner{})
 		}
 		refused := func(what string, c *inventory.Cluster, texts ...string) {
 			t.Helper()

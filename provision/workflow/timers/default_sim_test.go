@@ -160,7 +160,7 @@ func TestAPlanShowsTheDefaultAndTheProgramOnce(t *testing.T) {
 			ctx := w.Begin(t.Context(), nil)
 			s := session.Connect(ctx, c, dir, w.Dial)
 			defer func() { _ = s.Close() }()
-			p, err := apply.Workflow().Plan(ctx, s, nil)
+			p, err := apply.Workflow(apply.Options{}).Plan(ctx, s, nil)
 			if err != nil {
 				t.Fatal(err)
 			}

@@ -117,7 +117,7 @@ func TestAProcessThatKeepsItsOldFlagsFailsTheUpgrade(t *testing.T) {
 func noticesOfPlan(t *testing.T, w *sim.World, c *inventory.Cluster, dir string) (said string) {
 	t.Helper()
 	_, err := scenario.PlanBy(t.Context(), t, w, scenario.WithoutCA(c), dir, func(ctx context.Context, s *session.Session) (session.Plan, error) {
-		return apply.Workflow().Plan(ctx, s, func(text string) { said += text + "\n" })
+		return apply.Workflow(apply.Options{}).Plan(ctx, s, func(text string) { said += text + "\n" })
 	})
 	if err != nil {
 		t.Fatal(err)

@@ -52,7 +52,7 @@ func ApplyAll(
 	s := session.Connect(ctx, c, dir, w.Dial)
 	defer s.Close()
 	run := phase.Runner{Events: say}
-	err := apply.Workflow().Run(ctx, s, nil, &run)
+	err := apply.Workflow(apply.Options{}).Run(ctx, s, nil, &run)
 	return run.Tally(), err
 }
 
@@ -81,7 +81,7 @@ func Prepare(ctx context.Context, w *sim.World, c *inventory.Cluster, dir string
 	ctx = w.Begin(ctx, cut)
 	s := session.Connect(ctx, c, dir, w.Dial)
 	defer s.Close()
-	all := apply.Workflow()
+	all := apply.Workflow(apply.Options{})
 	beforeInit := session.Workflow{Verb: all.Verb, Open: func(ctx context.Context, s *session.Session) (session.Job, error) {
 		job, err := all.Open(ctx, s)
 		return session.Job{Begin: job.Begin, Stages: func() []phase.Stage { return untilInit(job.Stages()) }}, err

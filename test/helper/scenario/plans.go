@@ -19,7 +19,7 @@ import (
 // PlanOf runs `ha-install plan`.
 func PlanOf(ctx context.Context, t testing.TB, w *sim.World, c *inventory.Cluster, dir string) (session.Plan, error) {
 	return PlanBy(ctx, t, w, c, dir, func(ctx context.Context, s *session.Session) (session.Plan, error) {
-		return apply.Workflow().Plan(ctx, s, nil)
+		return apply.Workflow(apply.Options{}).Plan(ctx, s, nil)
 	})
 }
 

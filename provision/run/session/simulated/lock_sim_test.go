@@ -24,7 +24,7 @@ func applyAs(ctx context.Context, w *sim.World, c *inventory.Cluster, dir, name 
 	s := session.Connect(ctx, c, dir, w.Dial)
 	defer s.Close()
 	s.Operation = session.Operation{Command: "ha-install apply prod.yaml", Operator: name}
-	return apply.Workflow().Run(ctx, s, nil, &phase.Runner{Events: events})
+	return apply.Workflow(apply.Options{}).Run(ctx, s, nil, &phase.Runner{Events: events})
 }
 
 // Two operators apply to bare hosts, each with a different CA set. One creates the cluster,

@@ -51,7 +51,7 @@ func TestDataPathSaysEarlyWhatItWaitsForAndWhy(t *testing.T) {
 			t.Fatal(err)
 		}
 		var events []phase.Event
-		err = apply.Workflow().Run(ctx, s, nil, &phase.Runner{Events: func(e phase.Event) {
+		err = apply.Workflow(apply.Options{}).Run(ctx, s, nil, &phase.Runner{Events: func(e phase.Event) {
 			if e.Phase == "data-path" {
 				events = append(events, e)
 			}
