@@ -264,7 +264,7 @@ func (w simulated) checkEachStep(t *testing.T, text string) {
 }
 
 func (w simulated) checkDebugFile(t *testing.T, text string) {
-	w.Script(debuginfo.Script, func(*sim.Host, []string) ([]byte, error) { return []byte(text), nil })
+	w.Script("debuginfo/collect.sh", func(*sim.Host, []string) ([]byte, error) { return []byte(text), nil })
 	var unpacked bytes.Buffer
 	code, _, errOut := w.run(t, "", func(c *cobra.Command, s *session.Session, _ progress.RunFlags) error {
 		packed, err := debuginfo.Archive("debug", debuginfo.Collect(c.Context(), s))

@@ -12,6 +12,7 @@ import (
 	admissionv1 "k8s.io/api/admissionregistration/v1"
 
 	"github.com/ha-install/ha-install/inventory"
+	"github.com/ha-install/ha-install/provision/base/shell"
 	"github.com/ha-install/ha-install/provision/machine/kubehost"
 	"github.com/ha-install/ha-install/provision/machine/layout"
 	"github.com/ha-install/ha-install/provision/remote/host"
@@ -131,7 +132,7 @@ type readOnly struct{ host.Host }
 
 func (r readOnly) Query(ctx context.Context, argv ...string) ([]byte, error) {
 	out, err := r.Host.Query(ctx, argv...)
-	if slices.Contains(argv, status.NodeProbeScript) {
+	if slices.Contains(argv, shell.Text("read/node_probe.sh")) {
 		out = append([]byte("readonly=/var/lib/kubelet\n"), out...)
 	}
 	return out, err

@@ -8,7 +8,7 @@ package ferry
 import (
 	"cmp"
 	"context"
-	_ "embed"
+	"embed"
 	"errors"
 	"fmt"
 	"path"
@@ -23,23 +23,21 @@ import (
 	"github.com/ha-install/ha-install/templates/timing"
 )
 
-// Script changes files, and needs bash, coreutils and gzip. The other scripts only read.
-var (
-	//go:embed ferry.sh
-	Script string
-	//go:embed survey.sh
-	SurveyScript string
-	//go:embed measure.sh
-	MeasureScript string
-	InspectScript = "contents=" + shell.Quote([]string{contentsProgram}) + "\n" + inspectBody
+//go:embed *.sh
+var scripts embed.FS
 
-	//go:embed inspect.sh
-	inspectBody string
+// ferryScript changes files, and needs bash, coreutils and gzip. The other scripts only read.
+var (
+	ferryScript   = shell.Script(scripts, "ferry/ferry.sh", nil)
+	surveyScript  = shell.Script(scripts, "ferry/survey.sh", nil)
+	measureScript = shell.Script(scripts, "ferry/measure.sh", nil)
+
+	inspectScript = shell.Script(scripts, "ferry/inspect.sh", shell.Values{"CONTENTS": shell.Quote([]string{contentsProgram})})
 	//go:embed contents.pl
 	contentsProgram string
 )
 
-// The exit codes of Script.
+// The exit codes of ferryScript.
 const (
 	exitWrongSum = 43
 	exitInUse    = 47
@@ -55,12 +53,12 @@ type File struct {
 	Size int64
 }
 
-// command calls a function of Script. It always has an input, which lets the next holder of the lock end it.
+// command calls a function of ferryScript. It always has an input, which lets the next holder of the lock end it.
 func command(input string, args ...string) host.Command {
-	return host.Command{Argv: append([]string{"bash", "-c", Script, args[0]}, args...), Stdin: strings.NewReader(input)}
+	return host.Command{Argv: append([]string{"bash", "-c", ferryScript, args[0]}, args...), Stdin: strings.NewReader(input)}
 }
 
-// call runs a function of Script, and returns the words that it prints.
+// call runs a function of ferryScript, and returns the words that it prints.
 func call(ctx context.Context, h host.Host, input string, args ...string) ([]string, error) {
 	out, err := h.Run(ctx, command(input, args...))
 	return strings.Fields(string(out)), explain(err)
@@ -117,7 +115,7 @@ type Work struct {
 // Follow runs the work, shows its progress with an estimate, and fails if it stalls.
 func (w Work) Follow(ctx context.Context, h host.Reader, run func(context.Context) error) error {
 	measure := func(ctx context.Context) (phase.Measure, error) {
-		out, err := h.Query(ctx, "sh", "-c", MeasureScript, "snapshot-progress", w.Files)
+		out, err := h.Query(ctx, "sh", "-c", measureScript, "snapshot-progress", w.Files)
 		if err != nil {
 			return phase.Measure{}, err
 		}

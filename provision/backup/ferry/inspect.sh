@@ -1,6 +1,7 @@
 # shellcheck shell=sh
 # Prints the size and the sums of the snapshot $1, and then what contents.pl says, which gets $2.
 # The variable "contents" holds that program.
+contents=__CONTENTS__
 set -eu
 file=$1 records=$2
 if [ "$records" = revisions ]; then # no sums, and compressed

@@ -36,7 +36,7 @@ type Disk struct {
 func Survey(ctx context.Context, h host.Reader, stores ...string) (Disk, error) {
 	ctx, cancel := timing.WithTimeout(ctx, surveyTimeout, timing.SurveyTrips)
 	defer cancel()
-	out, err := h.Query(ctx, append([]string{"sh", "-c", SurveyScript, "snapshot-survey", layout.RestoreDir}, stores...)...)
+	out, err := h.Query(ctx, append([]string{"sh", "-c", surveyScript, "snapshot-survey", layout.RestoreDir}, stores...)...)
 	if err != nil {
 		return Disk{}, explain(err)
 	}
@@ -91,7 +91,7 @@ func Inspect(ctx context.Context, h host.Reader, file string, size int64, record
 	var out []byte
 	work := Work{What: h.Name() + " verifies the backup", Files: file, Bytes: size}
 	err := work.Follow(ctx, h, func(ctx context.Context) (err error) {
-		out, err = h.Query(ctx, "sh", "-c", InspectScript, "snapshot-inspect", file, wanted)
+		out, err = h.Query(ctx, "sh", "-c", inspectScript, "snapshot-inspect", file, wanted)
 		return explain(err)
 	})
 	if err != nil {

@@ -18,7 +18,7 @@ func Revisions(ctx context.Context, h host.Reader, file string, size int64) (map
 	var out []byte
 	work := Work{What: h.Name() + " lists the backup's objects", Files: file, Bytes: size}
 	err := work.Follow(ctx, h, func(ctx context.Context) (err error) {
-		out, err = h.Query(ctx, "sh", "-c", InspectScript, "snapshot-inspect", file, "revisions")
+		out, err = h.Query(ctx, "sh", "-c", inspectScript, "snapshot-inspect", file, "revisions")
 		return explain(err)
 	})
 	if err != nil {

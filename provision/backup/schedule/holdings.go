@@ -3,7 +3,7 @@ package schedule
 import (
 	"bytes"
 	"context"
-	_ "embed"
+	"embed"
 	"encoding/base64"
 	"fmt"
 	"maps"
@@ -15,12 +15,14 @@ import (
 	"github.com/ha-install/ha-install/provision/backup"
 	"github.com/ha-install/ha-install/provision/backup/copies"
 	"github.com/ha-install/ha-install/provision/backup/restorable"
+	"github.com/ha-install/ha-install/provision/base/shell"
 )
 
-// HoldingsScript lists a master's scheduled backups and its log.
-//
-//go:embed holdings.sh
-var HoldingsScript string
+//go:embed *.sh
+var scripts embed.FS
+
+// holdingsScript lists a master's scheduled backups and its log.
+var holdingsScript = shell.Script(scripts, "schedule/holdings.sh", nil)
 
 // Querier runs a command that changes nothing on a master.
 type Querier interface {
@@ -29,7 +31,7 @@ type Querier interface {
 
 // ReadMaster lists what a master holds in its directory of backups, with one command.
 func ReadMaster(ctx context.Context, master Querier, directory, cluster string) (restorable.Holdings, error) {
-	out, err := master.Query(ctx, "sh", "-c", HoldingsScript, "ha-install-holdings", path.Join(directory, cluster))
+	out, err := master.Query(ctx, "sh", "-c", holdingsScript, "ha-install-holdings", path.Join(directory, cluster))
 	if err != nil {
 		return restorable.Holdings{}, err
 	}
@@ -61,7 +63,7 @@ func ReadDestination(ctx context.Context, name, cluster string, open func(contex
 	return Listed{name, held, err}
 }
 
-// listing is the output of HoldingsScript, as a restorable.Place.
+// listing is the output of holdingsScript, as a restorable.Place.
 type listing struct {
 	directory string
 	sizes     map[string]map[string]int64 // by directory, and by name

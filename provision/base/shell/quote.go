@@ -1,4 +1,4 @@
-// Package shell writes arguments as text for a POSIX shell.
+// Package shell writes arguments as text for a POSIX shell, and loads the scripts that hosts run.
 package shell
 
 import (

@@ -2,7 +2,7 @@ package drift
 
 import (
 	"context"
-	_ "embed"
+	"embed"
 	"regexp"
 	"slices"
 	"strings"
@@ -12,6 +12,7 @@ import (
 	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
 
 	"github.com/ha-install/ha-install/inventory"
+	"github.com/ha-install/ha-install/provision/base/shell"
 	"github.com/ha-install/ha-install/provision/machine/declared"
 	"github.com/ha-install/ha-install/provision/machine/kubehost"
 	"github.com/ha-install/ha-install/provision/machine/layout"
@@ -21,10 +22,11 @@ import (
 	"github.com/ha-install/ha-install/templates/kubeadm"
 )
 
-// RenderScript prints the static pods that a master was given.
-//
-//go:embed render.sh
-var RenderScript string
+//go:embed *.sh
+var scripts embed.FS
+
+// renderScript prints the static pods that a master was given.
+var renderScript = shell.Script(scripts, "drift/render.sh", nil)
 
 // SignsOfEdits are the paths that Manifests looks at first.
 func SignsOfEdits() []string {
@@ -68,7 +70,7 @@ func Manifests(ctx context.Context, h host.Reader, c *inventory.Cluster, ih inve
 }
 
 func render(ctx context.Context, h host.Reader, record string, phases ...string) ([]byte, error) {
-	return h.Query(ctx, append([]string{"sh", "-c", RenderScript, "ha-install-render", record}, phases...)...)
+	return h.Query(ctx, append([]string{"sh", "-c", renderScript, "ha-install-render", record}, phases...)...)
 }
 
 func judgeAll(c *inventory.Cluster, rendered []byte, m staticpod.Master) (all []Finding, _ error) {

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/ha-install/ha-install/inventory"
+	"github.com/ha-install/ha-install/provision/base/shell"
 	"github.com/ha-install/ha-install/provision/machine/layout"
 	"github.com/ha-install/ha-install/provision/machine/staticpod"
 	"github.com/ha-install/ha-install/provision/remote/host"
@@ -42,7 +43,7 @@ func (m *master) Stat(context.Context, ...string) (map[string]host.FileInfo, err
 func (m *master) Query(_ context.Context, argv ...string) (out []byte, _ error) {
 	phases := argv[5:]
 	switch {
-	case argv[2] == staticpod.Script:
+	case argv[2] == shell.Text("staticpod/observe.sh"):
 		for _, component := range inventory.StaticPods {
 			content := manifest(component, map[string]string{m.rewritten: m.flag}[component])
 			out = fmt.Appendln(out, "manifest", base64.StdEncoding.EncodeToString([]byte(content)), staticpod.Path(component))

@@ -2,7 +2,7 @@ package gate
 
 import (
 	"context"
-	_ "embed"
+	"embed"
 	"fmt"
 	"strconv"
 	"strings"
@@ -11,17 +11,19 @@ import (
 
 	"github.com/ha-install/ha-install/inventory"
 	"github.com/ha-install/ha-install/provision/base/phase"
+	"github.com/ha-install/ha-install/provision/base/shell"
 	"github.com/ha-install/ha-install/provision/etcd"
 	"github.com/ha-install/ha-install/provision/etcd/quorum"
 	"github.com/ha-install/ha-install/provision/machine/layout"
 	"github.com/ha-install/ha-install/provision/run/session"
 )
 
-// LoadScript prints how far a master's etcd and API server have come with their data. Its arguments
+//go:embed *.sh
+var scripts embed.FS
+
+// loadScript prints how far a master's etcd and API server have come with their data. Its arguments
 // identify the two processes.
-//
-//go:embed load.sh
-var LoadScript string
+var loadScript = shell.Script(scripts, "gate/load.sh", nil)
 
 const (
 	// smallAPIServer is more memory than an API server needs in an empty cluster.
@@ -30,7 +32,7 @@ const (
 	loadStep = 16 << 20
 )
 
-// load is what LoadScript prints, in bytes.
+// load is what loadScript prints, in bytes.
 type load struct {
 	etcd, api process
 	// The files that etcd has open, or 0. It receives a snapshot into tmpNUMBER, and defragments into db.tmp.NUMBER.
@@ -94,7 +96,7 @@ type loadWatch struct {
 }
 
 func (w *loadWatch) measure(ctx context.Context) (phase.Measure, error) {
-	out, err := w.s.On(w.ih.Name).Query(ctx, "sh", "-c", LoadScript, "ha-install-load", layout.EtcdArgument(w.ih), layout.APIArgument(w.ih))
+	out, err := w.s.On(w.ih.Name).Query(ctx, "sh", "-c", loadScript, "ha-install-load", layout.EtcdArgument(w.ih), layout.APIArgument(w.ih))
 	if err != nil {
 		return phase.Measure{}, err
 	}

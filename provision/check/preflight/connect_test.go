@@ -7,7 +7,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/ha-install/ha-install/provision/machine/hostfacts"
+	"github.com/ha-install/ha-install/provision/base/shell"
 	"github.com/ha-install/ha-install/provision/remote/host"
 )
 
@@ -49,7 +49,7 @@ func TestDecideConnection(t *testing.T) {
 }
 
 func TestBriefQuotesNoScript(t *testing.T) {
-	err := fmt.Errorf("cp-1: %w", &host.RunError{Host: "cp-1", Argv: []string{"sh", "-c", hostfacts.Script}, Code: 2, Stderr: "sh: 1:\n" + strings.Repeat("é", 300)})
+	err := fmt.Errorf("cp-1: %w", &host.RunError{Host: "cp-1", Argv: []string{"sh", "-c", shell.Text("hostfacts/facts.sh")}, Code: 2, Stderr: "sh: 1:\n" + strings.Repeat("é", 300)})
 	if got := brief(err); strings.Contains(got, "clock_begin") || len(got) > 210 || strings.Contains(got, "\n") {
 		t.Errorf("%q", got)
 	}

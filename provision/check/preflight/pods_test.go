@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/ha-install/ha-install/inventory"
+	"github.com/ha-install/ha-install/provision/base/shell"
 	"github.com/ha-install/ha-install/provision/machine/hostfacts"
 	"github.com/ha-install/ha-install/provision/software/distribution"
 	"github.com/ha-install/ha-install/test/helper/clusters"
@@ -45,7 +46,7 @@ func TestNameServers(t *testing.T) {
 }
 
 func TestModulesOfNetworkPolicies(t *testing.T) {
-	if !strings.Contains(hostfacts.Script, strings.Join(policyModules, " ")) {
+	if !strings.Contains(shell.Text("hostfacts/facts.sh"), strings.Join(policyModules, " ")) {
 		t.Error("the script does not look for all of them")
 	}
 	s := workerSaying(t, "modules_known=1", "module="+strings.Join(policyModules[1:], "\nmodule="))

@@ -2,7 +2,7 @@ package clusterdns
 
 import (
 	"context"
-	_ "embed"
+	"embed"
 	"fmt"
 	"slices"
 	"strings"
@@ -16,13 +16,16 @@ import (
 	"k8s.io/client-go/util/retry"
 	"k8s.io/utils/ptr"
 
+	"github.com/ha-install/ha-install/provision/base/shell"
 	"github.com/ha-install/ha-install/provision/kube"
 )
 
+//go:embed *.pl
+var scripts embed.FS
+
 const kubeadmReplicas = 2
 
-//go:embed expire-flows.pl
-var expireFlows string
+var expireFlows = shell.Script(scripts, "clusterdns/expire-flows.pl", nil)
 
 // ExpireFlowsCommand lets a node's idle UDP flows to these pods expire, and prints their number.
 //

@@ -2,27 +2,28 @@ package netplugin
 
 import (
 	"context"
-	_ "embed"
+	"embed"
 
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/types"
 
+	"github.com/ha-install/ha-install/provision/base/shell"
 	"github.com/ha-install/ha-install/provision/kube"
 	"github.com/ha-install/ha-install/provision/remote/host"
 	"github.com/ha-install/ha-install/templates"
 	"github.com/ha-install/ha-install/templates/cilium"
 )
 
+//go:embed *.sh
+var scripts embed.FS
+
 // Cilium is the pod network of that name.
 type Cilium struct{}
 
 var (
-	//go:embed cilium_addresses.sh
-	ciliumAddresses string
-	//go:embed cilium_detach.sh
-	ciliumDetach string
-	//go:embed cilium_remove.sh
-	ciliumRemove string
+	ciliumAddresses = shell.Script(scripts, "netplugin/cilium_addresses.sh", nil)
+	ciliumDetach    = shell.Script(scripts, "netplugin/cilium_detach.sh", nil)
+	ciliumRemove    = shell.Script(scripts, "netplugin/cilium_remove.sh", shell.Values{"DROP_RULES": DropRulesFunctions})
 )
 
 // CiliumRunDir shows that Cilium's agent has started on a host since its boot.
@@ -66,5 +67,5 @@ func (Cilium) DetachCommand(addresses []string) []string {
 
 // RemoveCommand takes Cilium off a host. Its agent must have stopped.
 func (Cilium) RemoveCommand() []string {
-	return []string{"sh", "-c", dropRules + ciliumRemove, "ha-install-remove-cilium"}
+	return []string{"sh", "-c", ciliumRemove, "ha-install-remove-cilium"}
 }

@@ -1,6 +1,7 @@
 # shellcheck shell=sh
 # Follows drop_rules.sh. Cilium's programs outlive its agent, and would go on balancing the host's
 # connections. Its directory goes last: while it exists, the next run repeats this.
+__DROP_RULES__
 rm -rf /sys/fs/bpf/cilium /sys/fs/bpf/tc/globals/cilium_* # a program is detached when its link is unpinned
 drop_links cilium_host cilium_vxlan cilium_geneve cilium_wg0 lxc_health
 for link in /sys/class/net/*; do # before Linux 6.6, they are filters

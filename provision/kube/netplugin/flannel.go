@@ -6,6 +6,7 @@ import (
 
 	"k8s.io/apimachinery/pkg/types"
 
+	"github.com/ha-install/ha-install/provision/base/shell"
 	"github.com/ha-install/ha-install/provision/kube"
 	"github.com/ha-install/ha-install/provision/remote/host"
 	"github.com/ha-install/ha-install/templates"
@@ -19,10 +20,8 @@ type Flannel struct{}
 const FlannelSubnetFile = "/run/flannel/subnet.env"
 
 var (
-	//go:embed flannel_detach.sh
-	flannelDetach string
-	//go:embed flannel_remove.sh
-	flannelRemove string
+	flannelDetach = shell.Script(scripts, "netplugin/flannel_detach.sh", nil)
+	flannelRemove = shell.Script(scripts, "netplugin/flannel_remove.sh", shell.Values{"DROP_RULES": DropRulesFunctions})
 )
 
 func (Flannel) Traits() Traits {
@@ -48,5 +47,5 @@ func (Flannel) DetachCommand([]string) []string {
 
 // RemoveCommand takes flannel off a host that stays a Node. Its agent must have stopped.
 func (Flannel) RemoveCommand() []string {
-	return []string{"sh", "-c", dropRules + flannelRemove, "ha-install-remove-flannel"}
+	return []string{"sh", "-c", flannelRemove, "ha-install-remove-flannel"}
 }

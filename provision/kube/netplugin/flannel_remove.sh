@@ -1,5 +1,6 @@
 # shellcheck shell=sh
 # Follows drop_rules.sh.
+__DROP_RULES__
 
 # A flannel that has restarted beside Cilium has taken the routes to the other nodes back.
 if [ -e /sys/class/net/cilium_host ]; then

@@ -9,6 +9,7 @@ import (
 	"k8s.io/apimachinery/pkg/types"
 
 	"github.com/ha-install/ha-install/inventory"
+	"github.com/ha-install/ha-install/provision/base/shell"
 	"github.com/ha-install/ha-install/provision/kube"
 	"github.com/ha-install/ha-install/provision/remote/host"
 )
@@ -74,8 +75,5 @@ func (foreign) SetUp(context.Context, *kube.Client, []string) error            {
 func (foreign) Addresses(context.Context, host.Reader, string) ([]byte, error) { return nil, nil }
 func (foreign) DetachCommand([]string) []string                                { return nil }
 
-//go:embed drop_rules.sh
-var dropRules string
-
-// WithDropRules returns a script that can call the functions of drop_rules.sh.
-func WithDropRules(script string) string { return dropRules + script }
+// DropRulesFunctions defines the shell functions that delete the firewall rules of a pod network.
+var DropRulesFunctions = shell.Script(scripts, "netplugin/drop_rules.sh", nil)

@@ -2,7 +2,7 @@ package netpolicy
 
 import (
 	"context"
-	_ "embed"
+	"embed"
 	"fmt"
 	"slices"
 	"time"
@@ -13,8 +13,12 @@ import (
 
 	"github.com/ha-install/ha-install/inventory"
 	"github.com/ha-install/ha-install/provision/base/phase"
+	"github.com/ha-install/ha-install/provision/base/shell"
 	"github.com/ha-install/ha-install/provision/kube"
 )
+
+//go:embed *.sh
+var scripts embed.FS
 
 const stopTimeout = 2 * time.Minute
 
@@ -24,8 +28,7 @@ func FlushCommand() []string {
 	return []string{"sh", "-c", flushScript, "ha-install-flush-policies"}
 }
 
-//go:embed flush.sh
-var flushScript string
+var flushScript = shell.Script(scripts, "netpolicy/flush.sh", nil)
 
 // Installed says whether any part of the firewall may be there. Its
 // ServiceAccount is created first and deleted last.

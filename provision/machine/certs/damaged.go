@@ -5,6 +5,7 @@ import (
 	"context"
 	"crypto/tls"
 	"crypto/x509"
+	"embed"
 	"errors"
 	"io/fs"
 	"maps"
@@ -16,10 +17,14 @@ import (
 	"k8s.io/client-go/tools/clientcmd"
 	certutil "k8s.io/client-go/util/cert"
 
+	"github.com/ha-install/ha-install/provision/base/shell"
 	"github.com/ha-install/ha-install/provision/kube/pki"
 	"github.com/ha-install/ha-install/provision/machine/kubehost"
 	"github.com/ha-install/ha-install/provision/remote/host"
 )
+
+//go:embed *.sh
+var scripts embed.FS
 
 // Damage lists the credentials of a master that cannot be loaded.
 type Damage struct {
@@ -42,16 +47,14 @@ func IsShared(file string) bool {
 // IsLoaded reports whether a component loads one of Damage.SharedKeys.
 func IsLoaded(sharedKey string) bool { return sharedKeys[sharedKey] }
 
-// WholeKeysScript prints the names of those files that hold a key up to its last line, so that the
-// keys need not leave the host. grep exits with 2 if a file is missing.
-const WholeKeysScript = `grep -l -s -e '^-----END .*KEY-----' -- "$@" || [ $? -le 2 ]`
+var wholeKeysScript = shell.Script(scripts, "certs/whole_keys.sh", nil)
 
 // ReadDamaged reads a master's certificates and kubeconfigs, and asks whether its keys are whole.
 func ReadDamaged(ctx context.Context, h host.Reader) (damaged Damage, _ error) {
 	files := slices.DeleteFunc(FilesFor(true, false, false), func(f File) bool { return f.Renewal == "" })
 	whole, errs := make([]bool, len(files)), make([]error, len(files))
 	shared := slices.Sorted(maps.Keys(sharedKeys))
-	argv := append([]string{"sh", "-c", WholeKeysScript, "ha-install-keys"}, shared...)
+	argv := append([]string{"sh", "-c", wholeKeysScript, "ha-install-keys"}, shared...)
 	var reads sync.WaitGroup
 	for i, f := range files {
 		reads.Go(func() { whole[i], errs[i] = isWhole(ctx, h, f.Path) })

@@ -3,7 +3,7 @@ package declared
 import (
 	"cmp"
 	"context"
-	_ "embed"
+	"embed"
 	"fmt"
 	"slices"
 	"strings"
@@ -22,10 +22,11 @@ import (
 	"github.com/ha-install/ha-install/templates"
 )
 
+//go:embed *.sh
+var scripts embed.FS
+
 // SoftwareScript prints the programs that a host lacks, and its containers and images.
-//
-//go:embed software.sh
-var SoftwareScript string
+var SoftwareScript = shell.Script(scripts, "declared/software.sh", nil)
 
 const osRelease = "/etc/os-release"
 

@@ -3,18 +3,16 @@ package declared
 import (
 	"cmp"
 	"context"
-	_ "embed"
 	"strings"
 
+	"github.com/ha-install/ha-install/provision/base/shell"
 	"github.com/ha-install/ha-install/provision/machine/system"
 	"github.com/ha-install/ha-install/provision/remote/host"
 	"github.com/ha-install/ha-install/templates"
 )
 
-// KernelScript prints the switches that are off, and the lines that set them at a boot.
-//
-//go:embed kernel.sh
-var KernelScript string
+// kernelScript prints the switches that are off, and the lines that set them at a boot.
+var kernelScript = shell.Script(scripts, "declared/kernel.sh", nil)
 
 const forwardsIPv4, forwardsIPv6 = "net.ipv4.ip_forward", "net.ipv6.conf.all.forwarding"
 
@@ -28,7 +26,7 @@ func readKernel(ctx context.Context, h host.Reader, switches []string) (kernel, 
 	if len(switches) == 0 {
 		return kernel{}, nil
 	}
-	argv := []string{"sh", "-c", KernelScript, "ha-install-kernel"}
+	argv := []string{"sh", "-c", kernelScript, "ha-install-kernel"}
 	for _, key := range switches {
 		argv = append(argv, strings.ReplaceAll(key, ".", "/"))
 	}

@@ -2,7 +2,6 @@ package declared
 
 import (
 	"context"
-	_ "embed"
 	"encoding/hex"
 	"errors"
 	"math/bits"
@@ -16,15 +15,14 @@ import (
 	"k8s.io/apimachinery/pkg/util/sets"
 
 	"github.com/ha-install/ha-install/inventory"
+	"github.com/ha-install/ha-install/provision/base/shell"
 	"github.com/ha-install/ha-install/provision/remote/host"
 )
 
-// LiveScript prints what pods need in a node's kernel and in /run.
-//
-//go:embed live.sh
-var LiveScript string
+// liveScript prints what pods need in a node's kernel and in /run.
+var liveScript = shell.Script(scripts, "declared/live.sh", nil)
 
-// Live is what LiveScript has found.
+// Live is what liveScript has found.
 type Live struct {
 	Now, Booted time.Time // by the host's clock
 	Running     int       // the sandboxes outside the host's network
@@ -74,7 +72,7 @@ func ReadLive(ctx context.Context, r host.Reader, c *inventory.Cluster) (Live, e
 	if cni := c.Spec.Network.CNI; cni.Managed() {
 		network = string(cni.Plugin)
 	}
-	argv := []string{"sh", "-c", LiveScript, "ha-install-pod-state", network}
+	argv := []string{"sh", "-c", liveScript, "ha-install-pod-state", network}
 	for _, f := range families(c) {
 		argv = append(argv, string(f))
 	}

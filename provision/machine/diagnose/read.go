@@ -2,7 +2,7 @@ package diagnose
 
 import (
 	"context"
-	_ "embed"
+	"embed"
 	"fmt"
 	"regexp"
 	"slices"
@@ -10,13 +10,15 @@ import (
 	"strings"
 	"time"
 
+	"github.com/ha-install/ha-install/provision/base/shell"
 	"github.com/ha-install/ha-install/provision/remote/host"
 )
 
-// Script prints the end of the components' logs.
-//
-//go:embed last_words.sh
-var Script string
+//go:embed *.sh
+var scripts embed.FS
+
+// lastWordsScript prints the end of the components' logs.
+var lastWordsScript = shell.Script(scripts, "diagnose/last_words.sh", nil)
 
 const (
 	// lasted is how long a run must live to end a crash loop. An API server without etcd
@@ -29,7 +31,7 @@ const (
 // Read returns a finding for each component, in their order. It changes nothing and takes one
 // round trip.
 func Read(ctx context.Context, h host.Reader, components ...Component) ([]Finding, error) {
-	argv := []string{"sh", "-c", Script, "ha-install-last-words"}
+	argv := []string{"sh", "-c", lastWordsScript, "ha-install-last-words"}
 	for _, c := range components {
 		if c.IsPod() {
 			argv = append(argv, "pod="+string(c))

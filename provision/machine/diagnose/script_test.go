@@ -48,7 +48,7 @@ func fromFiles(t *testing.T, component Component, log, status, journal string) F
 	if err := errors.Join(os.Symlink(file, link), os.Chtimes(file, later, later)); err != nil {
 		t.Fatal(err)
 	}
-	text := strings.NewReplacer("/var/", root+"/var/", "/etc/", root+"/etc/").Replace(Script)
+	text := strings.NewReplacer("/var/", root+"/var/", "/etc/", root+"/etc/").Replace(lastWordsScript)
 	out, err := exec.CommandContext(t.Context(), "sh", "-c", `ss() { :; }; journalctl() { echo "$0"; }; `+text, journal, "pod="+string(component)).Output()
 	if err != nil {
 		t.Fatal(err)

@@ -5,6 +5,7 @@ package firewall
 
 import (
 	"context"
+	"embed"
 	"fmt"
 	"net/netip"
 	"strings"
@@ -13,6 +14,9 @@ import (
 	"github.com/ha-install/ha-install/provision/base/shell"
 	"github.com/ha-install/ha-install/provision/remote/host"
 )
+
+//go:embed *.sh
+var scripts embed.FS
 
 // Phase names the step that makes a Change, and its record of pending reloads.
 const Phase = "firewall"
@@ -39,19 +43,11 @@ func (c Change) ByHand() string {
 	return "run as root: " + strings.Join(lines, "; ")
 }
 
-// ActiveScript prints the firewall that is in charge, if any, and the interface with the address $1.
-// ufw's unit is active on every Ubuntu, so its setting decides.
-const ActiveScript = `if systemctl is-active --quiet firewalld.service; then echo firewalld
-elif grep -qsi '^ENABLED=yes' /etc/ufw/ufw.conf && command -v ufw >/dev/null; then echo ufw
-elif systemctl is-active --quiet nftables.service; then echo nftables
-else exit 0
-fi
-ip -oneline address show to "$1"
-`
+var activeScript = shell.Script(scripts, "firewall/active.sh", nil)
 
 // Missing reads a host's active firewall.
 func Missing(ctx context.Context, c *inventory.Cluster, ih inventory.Host, h host.Reader) (Change, error) {
-	out, err := h.Query(ctx, "sh", "-c", ActiveScript, "firewall", ih.InternalAddress)
+	out, err := h.Query(ctx, "sh", "-c", activeScript, "firewall", ih.InternalAddress)
 	words := strings.Fields(string(out)) // "ufw 2: eth0 inet 198.51.100.11/24 ..."
 	if err != nil || len(words) == 0 {
 		return Change{}, err

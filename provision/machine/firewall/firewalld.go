@@ -7,20 +7,11 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/ha-install/ha-install/provision/base/shell"
 	"github.com/ha-install/ha-install/provision/remote/host"
 )
 
-// firewalldScript prints the zone of the source $1 or the interface $2, and then the running and
-// the permanent rules, each after a line "==".
-const firewalldScript = `zone=$(firewall-cmd --get-zone-of-source="$1" 2>/dev/null) ||
-	zone=$(firewall-cmd --get-zone-of-interface="$2" 2>/dev/null) ||
-	zone=$(firewall-cmd --get-default-zone) || exit
-echo "$zone"
-for when in "" --permanent; do
-	echo ==
-	firewall-cmd $when --zone="$zone" --list-all && echo "trusted: $(firewall-cmd $when --zone=trusted --list-sources)" || exit
-done
-`
+var firewalldScript = shell.Script(scripts, "firewall/firewalld.sh", nil)
 
 // firewalld changes the running and the permanent rules one by one, so it needs no reload.
 func firewalld(ctx context.Context, h host.Reader, wanted rules, link string, subnet netip.Prefix) (c Change, err error) {

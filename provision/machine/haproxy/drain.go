@@ -2,45 +2,33 @@ package haproxy
 
 import (
 	"context"
+	"embed"
 	"errors"
 	"fmt"
 	"strconv"
 	"strings"
 	"time"
 
+	"github.com/ha-install/ha-install/provision/base/shell"
 	"github.com/ha-install/ha-install/provision/remote/host"
 )
 
-// DrainScript drains a server and sets a timer that enables it again. Arguments: $1 timer
-// name, $2 its delay in seconds, $3 askScript, $4 socket, $5 drain command, $6 enable
-// command. The timer is set first, because the caller may die at any moment.
-const DrainScript = `set -eu
-systemctl stop "$1.timer" 2>/dev/null || :
-systemd-run --quiet --collect --unit="$1" --on-active="$2" --timer-property=AccuracySec=1s perl -e "$3" "$4" "$6"
-exec perl -e "$3" "$4" "$5"
-`
+//go:embed *.sh *.pl
+var scripts embed.FS
 
-// EnableScript reverts DrainScript. It takes the same arguments and ignores $2. It
-// stops the timer only after HAProxy has accepted the command.
-const EnableScript = `set -eu
-answer=$(perl -e "$3" "$4" "$6")
-if [ -n "$answer" ]; then
-	echo "$answer" >&2
-	exit 1
-fi
-systemctl stop "$1.timer" 2>/dev/null || :
-`
+var drainScript = shell.Script(scripts, "haproxy/drain.sh", nil)
+var enableScript = shell.Script(scripts, "haproxy/enable.sh", nil)
 
 // Drain takes the server out of the balancer for new connections. Existing
 // connections stay open; "disable server" would cut them mid-request. Health
 // checks continue. After expiry, a timer on the host enables the server again.
 func (b Backend) Drain(ctx context.Context, h host.Host, server string, expiry time.Duration) error {
-	return b.setServerState(ctx, h, DrainScript, server, expiry)
+	return b.setServerState(ctx, h, drainScript, server, expiry)
 }
 
 // Enable ends drain or maintenance mode for the server.
 func (b Backend) Enable(ctx context.Context, h host.Host, server string) error {
-	return b.setServerState(ctx, h, EnableScript, server, 0)
+	return b.setServerState(ctx, h, enableScript, server, 0)
 }
 
 func (b Backend) setServerState(ctx context.Context, h host.Host, script, server string, expiry time.Duration) error {

@@ -6,6 +6,7 @@ import (
 	"context"
 	"strings"
 
+	"github.com/ha-install/ha-install/provision/base/shell"
 	"github.com/ha-install/ha-install/provision/remote/host"
 )
 
@@ -15,15 +16,7 @@ type Backend struct {
 	Name   string
 }
 
-// askScript sends one line to a socket and prints the reply. It uses Perl because perl-base is
-// the only Unix socket client on a minimal Debian or Ubuntu. It avoids "$" and "%", which
-// systemd would expand in a timer's command. The alarm guards against a hanging HAProxy.
-const askScript = `use Socket; use POSIX ();
-alarm 3;
-socket(S, PF_UNIX, SOCK_STREAM, 0) && connect(S, pack_sockaddr_un(shift @ARGV)) or POSIX::perror("the admin socket of HAProxy"), exit 1;
-syswrite S, shift(@ARGV) . chr(10);
-print while <S>;
-`
+var askScript = shell.Script(scripts, "haproxy/ask.pl", nil)
 
 // adminCommand returns the argv that sends the given admin commands.
 func (b Backend) adminCommand(orders ...string) []string {

@@ -3,27 +3,25 @@ package hostfacts
 
 import (
 	"context"
-	_ "embed"
+	"embed"
 	"net/netip"
 	"strconv"
 	"time"
 
+	"github.com/ha-install/ha-install/provision/base/shell"
 	"github.com/ha-install/ha-install/provision/remote/host"
 	"github.com/ha-install/ha-install/provision/software/distribution"
 )
 
+//go:embed *.sh
+var scripts embed.FS
+
 var (
-	//go:embed next_boot.sh
-	nextBootFunctions string
-	//go:embed facts.sh
-	factsBody string
+	nextBootFunctions = shell.Script(scripts, "hostfacts/next_boot.sh", nil)
+	factsScript       = shell.Script(scripts, "hostfacts/facts.sh", shell.Values{"NEXT_BOOT": nextBootFunctions})
 )
 
-// Script prints the facts.
-var Script = nextBootFunctions + factsBody
-
-// NextBootScript prints those facts that say what the next boot will do.
-var NextBootScript = nextBootFunctions + `next_boot "$@"`
+var nextBootScript = shell.Script(scripts, "hostfacts/next_boot_facts.sh", shell.Values{"NEXT_BOOT": nextBootFunctions})
 
 // Question holds what the script cannot know.
 type Question struct {
@@ -35,7 +33,7 @@ type Question struct {
 
 // Read asks a host.
 func Read(ctx context.Context, h host.Reader, q Question) (Facts, error) {
-	argv := []string{"sh", "-c", Script, "ha-install-facts", q.EtcdDir, q.Name, q.ResolvConf}
+	argv := []string{"sh", "-c", factsScript, "ha-install-facts", q.EtcdDir, q.Name, q.ResolvConf}
 	for _, p := range q.Ports {
 		argv = append(argv, strconv.Itoa(p))
 	}
@@ -53,7 +51,7 @@ func ReadNextBoot(ctx context.Context, h host.Reader, name string, ipv6 bool) (F
 	if ipv6 {
 		family = "ipv6"
 	}
-	out, err := h.Query(ctx, "sh", "-c", NextBootScript, "ha-install-next-boot", name, family)
+	out, err := h.Query(ctx, "sh", "-c", nextBootScript, "ha-install-next-boot", name, family)
 	if err != nil {
 		return Facts{}, err
 	}

@@ -4,6 +4,7 @@
 # $1 etcd's data directory, $2 a DNS name to resolve ("" for none),
 # $3 the kubelet's resolvConf ("" for kubeadm's choice), $4... TCP ports.
 # It follows the functions of next_boot.sh.
+__NEXT_BOOT__
 first() {
 	[ -r "$2" ] || return
 	line=

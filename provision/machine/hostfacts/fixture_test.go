@@ -27,7 +27,7 @@ func factsOf(t *testing.T, files map[string]string) Facts {
 			t.Fatal(err)
 		}
 	}
-	script := strings.NewReplacer("/etc/", root+"/etc/", "/run/", root+"/run/", "/usr/lib/", root+"/usr/lib/").Replace(Script)
+	script := strings.NewReplacer("/etc/", root+"/etc/", "/run/", root+"/run/", "/usr/lib/", root+"/usr/lib/").Replace(factsScript)
 	cmd := exec.CommandContext(t.Context(), "sh", "-c", script, "facts", defaultEtcdDir, "api.example.com", "")
 	cmd.Env = []string{"PATH=" + root + "/bin:" + os.Getenv("PATH")}
 	out, err := cmd.Output()

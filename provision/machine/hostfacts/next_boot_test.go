@@ -23,7 +23,7 @@ func TestWhatTheNextBootDoes(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	text := strings.NewReplacer(" /etc/", " "+root+"/etc/", "</etc/", "<"+root+"/etc/", "\t/etc/", "\t"+root+"/etc/", "/run/", root+"/run/", "/usr/lib/", root+"/").Replace(NextBootScript)
+	text := strings.NewReplacer(" /etc/", " "+root+"/etc/", "</etc/", "<"+root+"/etc/", "\t/etc/", "\t"+root+"/etc/", "/run/", root+"/run/", "/usr/lib/", root+"/").Replace(nextBootScript)
 	out, err := exec.CommandContext(t.Context(), "sh", "-c", text, "test", "api.example", "ipv6").Output()
 	if err != nil {
 		t.Fatal(err)

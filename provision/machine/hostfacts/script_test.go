@@ -28,7 +28,7 @@ func TestScriptRunsHereAndParses(t *testing.T) {
 				path = "/bin/sh"
 			}
 			sent := time.Now()
-			out, err := exec.CommandContext(t.Context(), path, "-c", Script, "facts", defaultEtcdDir, "localhost", "", fmt.Sprint(port)).Output()
+			out, err := exec.CommandContext(t.Context(), path, "-c", factsScript, "facts", defaultEtcdDir, "localhost", "", fmt.Sprint(port)).Output()
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -87,7 +87,7 @@ func TestScriptNeedsOnlyCoreutils(t *testing.T) {
 	defer listener.Close()
 	port := fmt.Sprint(listener.Addr().(*net.TCPAddr).Port)
 	ask := func(path string) Facts {
-		cmd := exec.CommandContext(t.Context(), "sh", "-c", Script, "facts", defaultEtcdDir, "", "", port)
+		cmd := exec.CommandContext(t.Context(), "sh", "-c", factsScript, "facts", defaultEtcdDir, "", "", port)
 		cmd.Env = []string{"PATH=" + path}
 		sent := time.Now()
 		out, err := cmd.Output()

@@ -4,14 +4,19 @@ import (
 	"context"
 	"crypto/md5"
 	"crypto/sha256"
+	"embed"
 	"errors"
 	"fmt"
 	"io/fs"
 	"slices"
 	"strings"
 
+	"github.com/ha-install/ha-install/provision/base/shell"
 	"github.com/ha-install/ha-install/templates"
 )
+
+//go:embed *.sh
+var scripts embed.FS
 
 // Owner says who wrote a balancer's configuration file.
 type Owner int
@@ -60,12 +65,7 @@ func HasHeader(content []byte) bool {
 	return strings.Contains("\n"+string(content), "\n# Written by ha-install for cluster ")
 }
 
-// PackagedScript lists the files of both packages, one a line: the path first, and
-// among the other fields the sum that it was shipped with (dpkg: MD5, rpm: SHA-256).
-const PackagedScript = `dpkg-query -W -f '${Conffiles}\n' haproxy keepalived 2>/dev/null
-rpm -q --dump haproxy keepalived 2>/dev/null
-exit 0
-`
+var packagedScript = shell.Script(scripts, "hostfiles/packaged.sh", nil)
 
 func read(ctx context.Context, h Reader, c Config, added func([]statement) []string) (Config, error) {
 	content, err := h.ReadFile(ctx, c.Path)
@@ -77,7 +77,7 @@ func read(ctx context.Context, h Reader, c Config, added func([]statement) []str
 	case HasHeader(content):
 		c.Owner, c.Added = Us, added(all)
 	case len(all) > 0:
-		shipped, err := h.Query(ctx, "sh", "-c", PackagedScript)
+		shipped, err := h.Query(ctx, "sh", "-c", packagedScript)
 		if err != nil {
 			return c, err
 		}

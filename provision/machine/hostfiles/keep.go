@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"strconv"
 
+	"github.com/ha-install/ha-install/provision/base/shell"
 	"github.com/ha-install/ha-install/provision/machine/layout"
 	"github.com/ha-install/ha-install/provision/remote/host"
 )
@@ -13,19 +14,7 @@ import (
 // Copies do not lie beside their originals, where a daemon might load them.
 const KeptDir = layout.StateDir + "/kept"
 
-// CopyScript copies the file or directory $1 to $2, unless $2 exists. A copy gets
-// its name only when it is complete and on the disk.
-const CopyScript = `set -eu
-[ ! -e "$2" ] || exit 0
-umask 077
-mkdir -p -- "${2%/*}"
-trap 'rm -rf -- "$2.part"' EXIT
-rm -rf -- "$2.part"
-cp -RHp -- "$1" "$2.part"
-find "$2.part" ! -type l -exec sync -- {} +
-mv -T -- "$2.part" "$2"
-sync -- "${2%/*}"
-`
+var copyScript = shell.Script(scripts, "hostfiles/copy.sh", nil)
 
 // Runner runs commands on a host.
 type Runner interface {
@@ -41,7 +30,7 @@ func keep(ctx context.Context, h Runner, path string, info host.FileInfo) (strin
 		version = strconv.FormatInt(info.MTime.Unix(), 10)
 	}
 	to := fmt.Sprintf("%s%s.ha-install-%.12s", KeptDir, path, version)
-	if _, err := h.Run(ctx, host.Command{Argv: []string{"sh", "-c", CopyScript, "sh", path, to}}); err != nil {
+	if _, err := h.Run(ctx, host.Command{Argv: []string{"sh", "-c", copyScript, "sh", path, to}}); err != nil {
 		return "", fmt.Errorf("keeping a copy of %s: %w", path, err)
 	}
 	return to, nil

@@ -13,7 +13,7 @@ func TestCopyScript(t *testing.T) {
 		keep link 'kept/a file'; keep tree kept/tree
 		echo second >link; keep link 'kept/a file'
 		if keep missing kept/missing 2>/dev/null; then echo copied nothing; fi
-		ls kept; stat -c %a kept`, CopyScript)
+		ls kept; stat -c %a kept`, copyScript)
 	script.Dir = dir
 	if out, err := script.CombinedOutput(); err != nil || string(out) != "a file\ntree\n700\n" {
 		t.Fatalf("%v\n%s", err, out)

@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/ha-install/ha-install/provision/base/phase"
+	"github.com/ha-install/ha-install/provision/base/shell"
 	"github.com/ha-install/ha-install/provision/machine/layout"
 	"github.com/ha-install/ha-install/provision/remote/host"
 	"github.com/ha-install/ha-install/templates"
@@ -65,13 +66,8 @@ func MoveAside(ctx context.Context, h host.Host, path string) error {
 	return err
 }
 
-// EntriesScript lists a directory's entries, one path per line, except those already moved
-// aside. It prints nothing for a missing directory.
-const EntriesScript = `for entry in "$1"/* "$1"/.[!.]*; do
-	case $entry in *.ha-install-*) continue;; esac
-	[ ! -e "$entry" ] || printf '%s\n' "$entry"
-done
-`
+// EntriesScript lists a directory's entries, one path per line, except those already moved aside.
+var EntriesScript = shell.Script(scripts, "hostfiles/entries.sh", nil)
 
 // MoveEntriesAside moves each entry aside but leaves the directory in place. containerd 2.4
 // watches its CNI directory and exits when that is removed or renamed. It is then down for

@@ -9,6 +9,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/ha-install/ha-install/provision/base/shell"
 	"github.com/ha-install/ha-install/provision/remote/host"
 	"github.com/ha-install/ha-install/templates"
 )
@@ -79,12 +80,11 @@ func Put(ctx context.Context, h host.Host, files []host.File) error {
 	return err
 }
 
-// OursScript prints the files that have our header. Its arguments are patterns.
-const OursScript = `grep -ls '^` + templates.Header + `' -- $* </dev/null; exit 0`
+var oursScript = shell.Script(scripts, "hostfiles/ours.sh", shell.Values{"HEADER": templates.Header})
 
 // OursBut returns our files that match the patterns, except the wanted ones.
 func OursBut(ctx context.Context, h host.Reader, patterns []string, wanted []host.File) ([]string, error) {
-	out, err := h.Query(ctx, append([]string{"sh", "-c", OursScript, "ours"}, patterns...)...)
+	out, err := h.Query(ctx, append([]string{"sh", "-c", oursScript, "ours"}, patterns...)...)
 	found := strings.FieldsFunc(string(out), func(r rune) bool { return r == '\n' })
 	return slices.DeleteFunc(found, func(name string) bool {
 		return slices.ContainsFunc(wanted, func(f host.File) bool { return f.Path == name })

@@ -126,7 +126,7 @@ func TestDnfUpgradesKubernetesPastItsExcludes(t *testing.T) {
 	server := httptest.NewServer(http.StripPrefix("/core:/stable:/v1.36/rpm", http.FileServer(http.Dir(r.path("repo")))))
 	defer server.Close()
 	r.addRepository("kubernetes", server.URL+"/core:/stable:/v1.35/rpm/\nexclude=kubeadm kubelet")
-	script := strings.ReplaceAll(DnfKubernetesScript, "/etc/yum.repos.d", "/etc/dnf/repos")
+	script := strings.ReplaceAll(dnfKubernetesScript, "/etc/yum.repos.d", "/etc/dnf/repos")
 	for _, row := range []struct {
 		mode                    Mode
 		version, refusal, state string

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/ha-install/ha-install/provision/base/phase"
+	"github.com/ha-install/ha-install/provision/base/shell"
 	"github.com/ha-install/ha-install/provision/remote/host"
 )
 
@@ -40,13 +41,12 @@ func readStates(ctx context.Context, h host.Reader) (installed map[string]bool, 
 	return installed, unfinished, err
 }
 
-// ConfigureScript continues an interrupted dpkg.
-const ConfigureScript = `exec dpkg --force-confold --configure --pending`
+var configureScript = shell.Script(scripts, "hostpkg/dpkg_configure.sh", nil)
 
 // configurePending finishes what it can. Exit code 1 means that some package must first be
 // unpacked again or get its dependencies, which the caller does next.
 func configurePending(ctx context.Context, h host.Writer) error {
-	err := run(ctx, h, "sh", "-c", ConfigureScript, "dpkg")
+	err := run(ctx, h, "sh", "-c", configureScript, "dpkg")
 	if failed, ok := errors.AsType[*host.RunError](err); ok && failed.Code == 1 {
 		return nil
 	}
@@ -88,18 +88,10 @@ func isLocked(err error) bool {
 		failed.Code == aptFailed && strings.Contains(failed.Stderr, "Could not get lock"))
 }
 
-// OlderPackagesScript takes NAME VERSION pairs and prints the packages that are installed in an
-// older version, by dpkg's ordering. It also prints those that an interrupted dpkg left unfinished.
-const OlderPackagesScript = `while [ $# -gt 1 ]; do
-	case $(dpkg-query -W -f '${db:Status-Status}' "$1" 2>/dev/null) in half-* | unpacked | triggers-*) due=le ;; *) due=lt ;; esac
-	is=$(dpkg-query -W -f '${Version}' "$1" 2>/dev/null) && [ -n "$is" ] && dpkg --compare-versions "$is" "$due" "$2" && echo "$1"
-	shift 2
-done
-exit 0
-`
+var olderPackagesScript = shell.Script(scripts, "hostpkg/dpkg_older.sh", nil)
 
 func (apt) Older(ctx context.Context, h host.Reader, versions map[string]string) ([]string, error) {
-	argv := []string{"sh", "-c", OlderPackagesScript, "sh"}
+	argv := []string{"sh", "-c", olderPackagesScript, "sh"}
 	for _, name := range slices.Sorted(maps.Keys(versions)) {
 		argv = append(argv, name, versions[name])
 	}

@@ -8,20 +8,12 @@ import (
 	"slices"
 
 	"github.com/ha-install/ha-install/provision/base/phase"
+	"github.com/ha-install/ha-install/provision/base/shell"
 	"github.com/ha-install/ha-install/provision/remote/host"
 	"github.com/ha-install/ha-install/provision/software/debs"
 )
 
-// ControlsScript prints a paragraph for each .deb in its arguments, then one for each package
-// in dpkg's database.
-const ControlsScript = `set -e
-for file; do dpkg-deb --field "$file"; echo; done
-format='Status: ${db:Status-Status}\n'
-for field in Package Version Architecture Pre-Depends Depends Provides Conflicts Breaks; do
-	format="$format$field: \${$field}\\n"
-done
-dpkg-query -W -f "$format\\n"
-`
+var controlsScript = shell.Script(scripts, "hostpkg/dpkg_controls.sh", nil)
 
 // InstallFiles uploads and installs the wanted packages, and those spare ones that their
 // dependencies require. If a dependency would break, it installs nothing. It waits for dpkg's
@@ -82,7 +74,7 @@ func checkAndInstall(ctx context.Context, h host.Host, files []host.File, wanted
 }
 
 func readControls(ctx context.Context, h host.Reader, files []host.File) (offered, database []*debs.Control, err error) {
-	argv := []string{"sh", "-c", ControlsScript, "dpkg-controls"}
+	argv := []string{"sh", "-c", controlsScript, "dpkg-controls"}
 	for _, f := range files {
 		argv = append(argv, f.Path)
 	}

@@ -6,42 +6,20 @@ import (
 	"fmt"
 	"strings"
 
+	"github.com/ha-install/ha-install/provision/base/shell"
 	"github.com/ha-install/ha-install/provision/remote/host"
 )
 
-// RepositoriesScript prints "yes" if apt can fetch and verify the Release file of any source.
-// It uses the host's proxies, logins and keys, but temporary state, no indexes and no hooks.
-// The outer timeout covers name lookups, which apt does not limit.
-const RepositoriesScript = `command -v apt-get >/dev/null || exit 0
-dir=$(mktemp -d) || exit
-trap 'rm -rf "$dir"' EXIT
-chmod 755 "$dir" && mkdir -p "$dir/lists/partial" || exit
-cat >"$dir/conf" <<END || exit
-#clear APT::Update;
-#clear Acquire::IndexTargets;
-Dir::State::lists "$dir/lists";
-Dir::Cache "$dir" { pkgcache ""; srcpkgcache ""; };
-pkgCacheFile::Generate "false";
-Acquire::Retries "0";
-END
-timeout -k 1 6 apt-get -c "$dir/conf" update </dev/null >/dev/null 2>&1
-for file in "$dir"/lists/*Release; do
-	case ${file##*/} in *_cdrom*) continue ;; esac
-	if [ -s "$file" ]; then echo yes; break; fi
-done
-`
+var repositoriesScript = shell.Script(scripts, "hostpkg/apt_repositories.sh", nil)
 
 // HasRepositories reports whether the host reaches at least one of apt's sources. It changes
 // nothing, and gives up after 6 seconds.
 func (apt) HasRepositories(ctx context.Context, h host.Reader) (bool, error) {
-	out, err := h.Query(ctx, "sh", "-c", RepositoriesScript, "apt-sources")
+	out, err := h.Query(ctx, "sh", "-c", repositoriesScript, "apt-sources")
 	return strings.TrimSpace(string(out)) == "yes", err
 }
 
-// AptScript runs apt-get with its arguments.
-const AptScript = `# apt explains unmet dependencies on standard output.
-exec apt-get --quiet --yes -o Dpkg::Use-Pty=false -o Dpkg::Options::=--force-confold "$@" </dev/null >&2
-`
+var aptScript = shell.Script(scripts, "hostpkg/apt.sh", nil)
 
 // aptFailed is apt-get's exit code for every error.
 const aptFailed = 100
@@ -54,7 +32,7 @@ func (apt) InstallFromRepositories(ctx context.Context, h host.Host, names []str
 			return err
 		}
 		// One dead source fails the update, but the others may have all that we need.
-		stale := run(ctx, h, "sh", "-c", AptScript, "apt-get", "update")
+		stale := run(ctx, h, "sh", "-c", aptScript, "apt-get", "update")
 		if stale != nil && !aptRefused(stale) {
 			return stale
 		}
@@ -71,7 +49,7 @@ func (apt) InstallFromRepositories(ctx context.Context, h host.Host, names []str
 }
 
 func aptInstall(ctx context.Context, h host.Host, names []string) error {
-	install := []string{"sh", "-c", AptScript, "apt-get", "install", "--no-install-recommends", "--no-remove"}
+	install := []string{"sh", "-c", aptScript, "apt-get", "install", "--no-install-recommends", "--no-remove"}
 	_, unfinished, err := readStates(ctx, h)
 	if err == nil && unfinished {
 		// Given names as well, --fix-broken would not add their dependencies.

@@ -1,13 +1,19 @@
 package kubehost
 
+import (
+	"embed"
+
+	"github.com/ha-install/ha-install/provision/base/shell"
+)
+
+//go:embed *.sh
+var scripts embed.FS
+
 // RemovePodNetworkCommand returns the command that removes flannel's links and subnet file after a
 // Node was deleted. The old bridge would keep its subnet, and give new pods another host's
 // addresses. The kubelet must be stopped.
 func RemovePodNetworkCommand() []string {
-	return []string{"sh", "-c", `set -eu
-for link in cni0 flannel.1 flannel-v6.1; do
-	if [ -e "/sys/class/net/$link" ]; then ip link delete "$link"; fi
-done
-rm -f /run/flannel/subnet.env
-`, "ha-install-pod-network"}
+	return []string{"sh", "-c", removeLinksScript, "ha-install-pod-network"}
 }
+
+var removeLinksScript = shell.Script(scripts, "kubehost/remove_links.sh", nil)

@@ -2,28 +2,27 @@ package spread
 
 import (
 	"context"
-	_ "embed"
+	"embed"
 	"errors"
 	"fmt"
 	"strconv"
 	"strings"
 
+	"github.com/ha-install/ha-install/provision/base/shell"
 	"github.com/ha-install/ha-install/provision/machine/firewall"
 	"github.com/ha-install/ha-install/provision/machine/layout"
 	"github.com/ha-install/ha-install/provision/remote/host"
 )
 
+//go:embed *.sh
+var scripts embed.FS
+
 // The scripts need bash, coreutils, flock and systemd. The cluster's lock needs the same.
 var (
-	//go:embed offer.sh
-	OfferScript string
-	//go:embed fetch.sh
-	fetchBody   string
-	FetchScript = host.SumFunctions + fetchBody
-	//go:embed withdraw.sh
-	WithdrawScript string
-	//go:embed server.sh
-	ServerScript string
+	offerScript    = shell.Script(scripts, "spread/offer.sh", nil)
+	fetchScript    = shell.Script(scripts, "spread/fetch.sh", shell.Values{"SUMS": host.SumFunctions})
+	withdrawScript = shell.Script(scripts, "spread/withdraw.sh", nil)
+	serverScript   = shell.Script(scripts, "spread/server.sh", nil)
 )
 
 const (
@@ -64,13 +63,13 @@ func run(ctx context.Context, h host.Host, script, name, key string, args ...str
 // offer makes p serve the files at their paths, and returns the free bytes of its store. Every
 // transfer begins with it, because a reboot or a lost connection ends the server.
 func (p *peer) offer(ctx context.Context, files []host.File) (int64, error) {
-	args := []string{storeDir, unit, lockFile, bootRule, p.address, strconv.Itoa(firewall.SoftwarePort), ServerScript}
+	args := []string{storeDir, unit, lockFile, bootRule, p.address, strconv.Itoa(firewall.SoftwarePort), serverScript}
 	for _, f := range files {
 		args = append(args, f.Sum, f.Path)
 	}
 	p.offering <- struct{}{}
 	defer func() { <-p.offering }()
-	out, err := run(ctx, p.host, OfferScript, "offer", p.key, args...)
+	out, err := run(ctx, p.host, offerScript, "offer", p.key, args...)
 	if err != nil {
 		return 0, err
 	}
@@ -88,12 +87,12 @@ func (p *peer) fetch(ctx context.Context, from *peer, files []host.File, gentle 
 	for _, f := range files {
 		args = append(args, f.Path, f.Sum, strconv.FormatInt(f.Size, 10), fmt.Sprintf("%o", f.Mode.Perm()))
 	}
-	out, err := run(ctx, p.host, FetchScript, "fetch", from.key, args...)
+	out, err := run(ctx, p.host, fetchScript, "fetch", from.key, args...)
 	return strings.FieldsFunc(out, func(r rune) bool { return r == '\n' }), err
 }
 
 func (p *peer) withdraw(ctx context.Context) error {
-	_, err := run(ctx, p.host, WithdrawScript, "withdraw", "", storeDir, unit, bootRule)
+	_, err := run(ctx, p.host, withdrawScript, "withdraw", "", storeDir, unit, bootRule)
 	return err
 }
 

@@ -4,6 +4,7 @@
 # when its sum is right and it is on the disk. Prints the paths that changed.
 # Ends with 41 if the sender cannot be reached, 42 if it stops sending, and 43 if a sum is wrong.
 # It follows the functions of package sums.
+__SUMS__
 set -euo pipefail
 address=$1 port=$2 connect_seconds=$3 stall_seconds=$4 pause_seconds=$5
 shift 5

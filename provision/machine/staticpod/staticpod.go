@@ -4,7 +4,7 @@ package staticpod
 
 import (
 	"context"
-	_ "embed"
+	"embed"
 	"encoding/base64"
 	"fmt"
 	"path"
@@ -19,15 +19,17 @@ import (
 	"sigs.k8s.io/yaml"
 
 	"github.com/ha-install/ha-install/inventory"
+	"github.com/ha-install/ha-install/provision/base/shell"
 	"github.com/ha-install/ha-install/provision/machine/kubehost"
 	"github.com/ha-install/ha-install/provision/machine/layout"
 	"github.com/ha-install/ha-install/provision/remote/host"
 )
 
-// Script prints a host's manifests and its components' processes. Its argument is the manifest directory.
-//
-//go:embed observe.sh
-var Script string
+//go:embed *.sh
+var scripts embed.FS
+
+// observeScript prints a host's manifests and its components' processes. Its argument is the manifest directory.
+var observeScript = shell.Script(scripts, "staticpod/observe.sh", nil)
 
 // Master is what a control plane node should run, and what it runs.
 type Master struct {
@@ -68,7 +70,7 @@ func Path(component string) string { return kubehost.ManifestDir + "/" + compone
 
 // Read observes a control plane node in one round trip.
 func Read(ctx context.Context, h host.Reader, ih inventory.Host) (Master, error) {
-	out, err := h.Query(ctx, "sh", "-c", Script, "ha-install-static-pods", kubehost.ManifestDir)
+	out, err := h.Query(ctx, "sh", "-c", observeScript, "ha-install-static-pods", kubehost.ManifestDir)
 	if err != nil {
 		return Master{}, err
 	}

@@ -184,7 +184,7 @@ func TestTheScriptSeesARealProcess(t *testing.T) {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { _ = api.Wait() }) // the context kills it
-	out, err := exec.CommandContext(t.Context(), "sh", "-c", Script, "sh", dir).Output()
+	out, err := exec.CommandContext(t.Context(), "sh", "-c", observeScript, "sh", dir).Output()
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -2,7 +2,7 @@ package audit
 
 import (
 	"context"
-	_ "embed"
+	"embed"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -18,12 +18,16 @@ import (
 	"sigs.k8s.io/yaml"
 
 	"github.com/ha-install/ha-install/inventory"
+	"github.com/ha-install/ha-install/provision/base/shell"
 	"github.com/ha-install/ha-install/provision/kube"
 	"github.com/ha-install/ha-install/provision/machine/kubehost"
 	"github.com/ha-install/ha-install/provision/machine/layout"
 	"github.com/ha-install/ha-install/provision/run/session"
 	"github.com/ha-install/ha-install/templates/timing"
 )
+
+//go:embed *.sh
+var scripts embed.FS
 
 // The components, by their process names, which Linux cuts at 15 characters.
 const (
@@ -34,8 +38,7 @@ const (
 	kubelet     = "kubelet"
 )
 
-//go:embed facts.sh
-var factsScript string
+var factsScript = shell.Script(scripts, "audit/facts.sh", shell.Values{"PROCESSES": kubehost.ProcessFunction})
 
 // The files that facts.sh prints the text of.
 const (
@@ -96,7 +99,7 @@ func gather(ctx context.Context, s *session.Session, ih inventory.Host) facts {
 	ctx, cancel := timing.WithTimeout(ctx, gatherTimeout, timing.StepTrips)
 	defer cancel()
 	h := s.On(ih.Name)
-	out, err := h.Query(ctx, "sh", "-c", kubehost.ProcessFunction+factsScript, "audit", layout.APIArgument(ih), layout.EtcdArgument(ih))
+	out, err := h.Query(ctx, "sh", "-c", factsScript, "audit", layout.APIArgument(ih), layout.EtcdArgument(ih))
 	f := parse(string(out))
 	f.name, f.role = ih.Name, ih.Role
 	if err != nil {

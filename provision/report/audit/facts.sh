@@ -7,6 +7,7 @@
 #	text NAME LINE               a line of a file that a flag names, as the process sees it
 #
 # It needs the function "processes". It prints no key.
+__PROCESSES__
 api_argument=$1  # identifies this host's API server
 etcd_argument=$2 # and its etcd
 

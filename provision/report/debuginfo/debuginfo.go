@@ -6,7 +6,7 @@ import (
 	"bytes"
 	"compress/gzip"
 	"context"
-	_ "embed"
+	"embed"
 	"errors"
 	"maps"
 	"slices"
@@ -14,15 +14,17 @@ import (
 
 	"github.com/ha-install/ha-install/inventory"
 	"github.com/ha-install/ha-install/provision/base/parallel"
+	"github.com/ha-install/ha-install/provision/base/shell"
 	"github.com/ha-install/ha-install/provision/machine/diagnose"
 	"github.com/ha-install/ha-install/provision/run/session"
 	"github.com/ha-install/ha-install/templates/timing"
 )
 
-// Script prints a host's state. It opens no file that holds a key, a token or a login.
-//
-//go:embed collect.sh
-var Script string
+//go:embed *.sh
+var scripts embed.FS
+
+// collectScript prints a host's state. It opens no file that holds a key, a token or a login.
+var collectScript = shell.Script(scripts, "debuginfo/collect.sh", nil)
 
 const hostTimeout = time.Minute
 
@@ -32,7 +34,7 @@ func Collect(ctx context.Context, s *session.Session) map[string][]byte {
 	defer cancel()
 	hosts, files := s.Cluster.Spec.Hosts, map[string][]byte{}
 	texts := parallel.Map(hosts, func(ih inventory.Host) []byte {
-		out, err := s.On(ih.Name).Query(ctx, "sh", "-c", Script, "ha-install-debug")
+		out, err := s.On(ih.Name).Query(ctx, "sh", "-c", collectScript, "ha-install-debug")
 		if err != nil { // errors are content here
 			return []byte(err.Error() + "\n")
 		}

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"cmp"
 	"context"
+	"embed"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -16,11 +17,15 @@ import (
 
 	"github.com/ha-install/ha-install/inventory"
 	"github.com/ha-install/ha-install/provision/base/phase"
+	"github.com/ha-install/ha-install/provision/base/shell"
 	"github.com/ha-install/ha-install/provision/base/units"
 	"github.com/ha-install/ha-install/provision/machine/system"
 	"github.com/ha-install/ha-install/provision/remote/host"
 	"github.com/ha-install/ha-install/provision/run/session"
 )
+
+//go:embed *.sh
+var scripts embed.FS
 
 // Operation summarizes one operation from the masters' journals.
 type Operation struct {
@@ -44,26 +49,14 @@ type Operation struct {
 	Entries   []session.Entry `json:"entries,omitempty"` // set only by Show
 }
 
-// JournalsScript prints the lines of each journal that a summary needs.
-const JournalsScript = `cd "$1" 2>/dev/null || exit 0
-for f in *.jsonl; do
-	[ -e "$f" ] || continue
-	echo "= ${f%.jsonl}"
-	if grep -q '"kind":"end"' "$f"; then
-		grep -e '"kind":"begin"' -e '"kind":"end"' "$f"
-	else
-		grep -v -e '"kind":"output"' -e '"kind":"notice"' "$f"
-	fi
-done
-exit 0
-`
+var journalsScript = shell.Script(scripts, "history/journals.sh", nil)
 
 // List lists the operations recorded on reachable masters, newest first. It fails only
 // if no master answers.
 func List(ctx context.Context, s *session.Session) ([]Operation, error) {
 	journals := newMergedJournals()
 	err := queryMasters(ctx, s, func(ctx context.Context, ih inventory.Host, h host.Host) error {
-		out, err := h.Query(ctx, "sh", "-c", JournalsScript, "ha-install-journals", host.JournalDir)
+		out, err := h.Query(ctx, "sh", "-c", journalsScript, "ha-install-journals", host.JournalDir)
 		if err != nil {
 			return err
 		}

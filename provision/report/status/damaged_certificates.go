@@ -13,7 +13,3 @@ func DamagedCertificates(ctx context.Context, h host.Reader) ([]certs.File, erro
 	damaged, err := certs.ReadDamaged(ctx, h)
 	return damaged.Leaves, err
 }
-
-// WholeKeysScript prints the names of those files that hold a key up to its last line, so that the
-// keys need not leave the host. grep exits with 2 if a file is missing.
-const WholeKeysScript = certs.WholeKeysScript

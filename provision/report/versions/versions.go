@@ -5,6 +5,7 @@ package versions
 import (
 	"bytes"
 	"context"
+	"embed"
 	"path"
 	"regexp"
 	"slices"
@@ -13,9 +14,13 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	"sigs.k8s.io/yaml"
 
+	"github.com/ha-install/ha-install/provision/base/shell"
 	"github.com/ha-install/ha-install/provision/remote/host"
 	"github.com/ha-install/ha-install/provision/software/bundle"
 )
+
+//go:embed *.sh
+var scripts embed.FS
 
 // The programs to query, by role.
 var (
@@ -45,34 +50,12 @@ func (s Set) Of(name string) string {
 	return s.Programs[name]
 }
 
-// Script prints the version of each installed program in its arguments, then the
-// static pod manifests. It prefixes their lines with "| ".
-const Script = `LC_ALL=C
-export LC_ALL
-for name; do
-	command -v "$name" >/dev/null || continue
-	case $name in
-	kubeadm) how='version -o short' ;;
-	kubectl) how='version --client' ;;
-	haproxy) how=-v ;;
-	*) how=--version ;;
-	esac
-	echo "program=$name"
-	"$name" $how </dev/null 2>&1 | sed -e 's/^/| /' -e 3q
-done
-for file in /etc/kubernetes/manifests/*.yaml; do
-	[ -f "$file" ] || continue
-	echo "manifest=$file"
-	sed -e 's/^/| /' "$file"
-	echo
-done
-exit 0
-`
+var versionsScript = shell.Script(scripts, "versions/versions.sh", nil)
 
 // Ask reads a host's versions in one round trip. It returns only connection and
 // shell errors; a program that fails is Unreadable.
 func Ask(ctx context.Context, h host.Reader, programs []string) (Set, error) {
-	out, err := h.Query(ctx, append([]string{"sh", "-c", Script, "ha-install-versions"}, programs...)...)
+	out, err := h.Query(ctx, append([]string{"sh", "-c", versionsScript, "ha-install-versions"}, programs...)...)
 	if err != nil {
 		return Set{}, err
 	}

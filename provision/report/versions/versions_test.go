@@ -124,7 +124,7 @@ func TestScriptInAShell(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	argv := append([]string{"-c", Script, "ha-install-versions"}, append(append([]string{}, OfNodes...), OfBalancers...)...)
+	argv := append([]string{"-c", versionsScript, "ha-install-versions"}, append(append([]string{}, OfNodes...), OfBalancers...)...)
 	c := exec.CommandContext(t.Context(), filepath.Join(dir, "sh"), argv...)
 	c.Env = []string{"PATH=" + dir}
 	c.Stdin = strings.NewReader("9.9.9\n")

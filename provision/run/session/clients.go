@@ -4,7 +4,7 @@ import (
 	"context"
 	"crypto/tls"
 	"crypto/x509"
-	_ "embed"
+	"embed"
 	"errors"
 	"fmt"
 	"net"
@@ -14,6 +14,7 @@ import (
 	"github.com/ha-install/ha-install/provision/base/failure"
 	"github.com/ha-install/ha-install/provision/base/parallel"
 	"github.com/ha-install/ha-install/provision/base/phase"
+	"github.com/ha-install/ha-install/provision/base/shell"
 	"github.com/ha-install/ha-install/provision/etcd"
 	"github.com/ha-install/ha-install/provision/kube"
 	"github.com/ha-install/ha-install/provision/machine/kubehost"
@@ -21,6 +22,9 @@ import (
 	"github.com/ha-install/ha-install/provision/run/state"
 	"github.com/ha-install/ha-install/templates/timing"
 )
+
+//go:embed *.sh
+var scripts embed.FS
 
 // API returns a client for a host's API server, using the host's admin kubeconfig.
 func (s *Session) API(ctx context.Context, ih inventory.Host) (*kube.Client, error) {
@@ -90,9 +94,7 @@ func (s *Session) ForgetClients(name string) {
 }
 
 // PreloadScript reads the file that its argument names into the page cache.
-//
-//go:embed preload.sh
-var PreloadScript string
+var PreloadScript = shell.Script(scripts, "session/preload.sh", nil)
 
 // etcdClientFor returns an etcd client for all masters of c, including those outside the
 // session. Their members would otherwise appear to match no inventory host. The client

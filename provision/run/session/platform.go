@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"context"
 
+	"github.com/ha-install/ha-install/provision/base/shell"
 	"github.com/ha-install/ha-install/provision/software/distribution"
 )
 
@@ -13,15 +14,14 @@ type Platform struct {
 	distribution.Release
 }
 
-// PlatformScript prints the machine, then os-release.
-const PlatformScript = `uname -m; cat /etc/os-release 2>/dev/null; exit 0`
+var platformScript = shell.Script(scripts, "session/platform.sh", nil)
 
 // Platform asks a host once.
 func (s *Session) Platform(ctx context.Context, name string) (Platform, error) {
 	if p, known := s.platforms.Load(name); known {
 		return p.(Platform), nil
 	}
-	out, err := s.On(name).Query(ctx, "sh", "-c", PlatformScript, "platform")
+	out, err := s.On(name).Query(ctx, "sh", "-c", platformScript, "platform")
 	if err != nil {
 		return Platform{}, err
 	}

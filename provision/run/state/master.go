@@ -2,6 +2,7 @@ package state
 
 import (
 	"context"
+	"embed"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -11,6 +12,7 @@ import (
 
 	"github.com/ha-install/ha-install/inventory"
 	"github.com/ha-install/ha-install/provision/base/phase"
+	"github.com/ha-install/ha-install/provision/base/shell"
 	"github.com/ha-install/ha-install/provision/kube"
 	"github.com/ha-install/ha-install/provision/kube/pki"
 	"github.com/ha-install/ha-install/provision/machine/kubehost"
@@ -18,6 +20,9 @@ import (
 	"github.com/ha-install/ha-install/provision/remote/host"
 	"github.com/ha-install/ha-install/templates"
 )
+
+//go:embed *.sh
+var scripts embed.FS
 
 // RestoreFacts is the parsed output of the probe script.
 type RestoreFacts struct {
@@ -45,37 +50,12 @@ const (
 	KeptMark = "ha-install-kept"
 )
 
-// RestoreProbeScript prints one line per fact.
-//
-//	$1 $2 arguments that identify this host's etcd and API server
-const RestoreProbeScript = `set -u
-` + kubehost.ProcessFunction + kubehost.HoldsFunction + `free() {
-	d=$1
-	until [ -d "$d" ]; do d=$(dirname "$d"); done
-	df -k --output=avail "$d" | tail -n 1
-}
-echo etcdutl $(etcdutl version 2>/dev/null | sed -n 's/^etcdutl version: //p')
-echo etcd-free $(free /var/lib/etcd)
-echo state-free $(free /var/lib/ha-install)
-echo kubelet $(systemctl show --property ActiveState --value kubelet.service)
-for c in etcd kube-apiserver kube-controller-manager kube-scheduler; do
-	if [ -e /etc/kubernetes/manifests/$c.yaml ]; then echo manifest $c; fi
-done
-runs() { if [ -n "$(processes "$2" "$3")" ]; then echo runs "$1"; fi; }
-runs etcd etcd "$1"
-for p in $(processes etcd "$1"); do
-	if ! holds "$p"; then echo stranger; fi
-done
-runs kube-apiserver kube-apiserver "$2"
-runs kube-controller-manager kube-controller --kubeconfig=/etc/kubernetes/controller-manager.conf
-runs kube-scheduler kube-scheduler --kubeconfig=/etc/kubernetes/scheduler.conf
-for f in /var/lib/etcd/member/wal/*.wal; do
-	if [ -e "$f" ]; then echo data yes; break; fi
-done
-echo token $(cat /var/lib/etcd/member/` + RestoreMark + ` 2>/dev/null)
-echo unpacked $(for d in /var/lib/etcd/restore-*; do case $d in *.part) ;; *) cat "$d/member/` + RestoreMark + `" 2>/dev/null ;; esac; done)
-echo kept $(cat /var/lib/etcd/member.ha-install-*/` + KeptMark + ` 2>/dev/null)
-`
+var restoreProbeScript = shell.Script(scripts, "state/restore_probe.sh", shell.Values{
+	"PROCESSES":    kubehost.ProcessFunction,
+	"HOLDS":        kubehost.HoldsFunction,
+	"RESTORE_MARK": RestoreMark,
+	"KEPT_MARK":    KeptMark,
+})
 
 // ParseRestoreFacts parses the output of the probe script.
 func ParseRestoreFacts(text string) (RestoreFacts, error) {
@@ -141,9 +121,9 @@ func (f RestoreFacts) CheckRestored(token string) error {
 	return nil
 }
 
-// ProbeRestoreFacts runs RestoreProbeScript on a master.
+// ProbeRestoreFacts runs restoreProbeScript on a master.
 func ProbeRestoreFacts(ctx context.Context, ih inventory.Host, h host.Reader) (RestoreFacts, error) {
-	out, err := h.Query(ctx, "sh", "-c", RestoreProbeScript, "sh", layout.EtcdArgument(ih), layout.APIArgument(ih))
+	out, err := h.Query(ctx, "sh", "-c", restoreProbeScript, "sh", layout.EtcdArgument(ih), layout.APIArgument(ih))
 	if err != nil {
 		return RestoreFacts{}, err
 	}

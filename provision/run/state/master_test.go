@@ -38,7 +38,7 @@ func TestPartlyUnpackedDataIsIgnored(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
 	unpacked := func() string {
-		out, err := exec.Command("sh", "-c", strings.ReplaceAll(RestoreProbeScript, "/var/lib/etcd", dir), "sh", "no such", "argument").Output()
+		out, err := exec.Command("sh", "-c", strings.ReplaceAll(restoreProbeScript, "/var/lib/etcd", dir), "sh", "no such", "argument").Output()
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/ha-install/ha-install/provision/base/phase"
+	"github.com/ha-install/ha-install/provision/base/shell"
 	"github.com/ha-install/ha-install/provision/check/gate"
 	"github.com/ha-install/ha-install/provision/machine/kubehost"
 	"github.com/ha-install/ha-install/provision/machine/layout"
@@ -18,20 +19,11 @@ import (
 // etcd needs an unhardened manifest once, to create its data. The first master's etcd does that
 // alone, before kubeadm init: a restart after the joins would take three times as long.
 
-// FirstEtcdScript starts the kubelet with only etcd. $2 lists the preflight errors to ignore.
-const FirstEtcdScript = `set -eu
-kubeadm init phase preflight --config "$1" --ignore-preflight-errors "$2"
-kubeadm init phase certs all --config "$1"
-kubeadm init phase kubeconfig all --config "$1"
-` + StartLearnerScript
+var firstEtcdScript = shell.Script(scripts, "controlplane/first_etcd.sh", shell.Values{"START_LEARNER": startLearnerScript})
 
-// HardenFirstEtcdScript stops the kubelet and etcd, and writes etcd's final manifest. kubeadm init
-// starts both again. $2 is an argument that identifies this host's etcd process.
-var HardenFirstEtcdScript = `set -eu
-systemctl stop kubelet.service
-` + StopProcessFunctions + `stop_etcd "$2"
-kubeadm init phase etcd local --config "$1"
-`
+var hardenFirstEtcdScript = shell.Script(scripts, "controlplane/harden_first_etcd.sh", shell.Values{
+	"STOP_PROCESS": StopProcessFunctions,
+})
 
 // firstEtcd says how kubeadm init gets its etcd.
 type firstEtcd int
@@ -71,7 +63,7 @@ func findFirstEtcd(ctx context.Context, k *node.Kit) (firstEtcd, error) {
 // createFirstEtcd leaves the first master with etcd's data and a hardened manifest.
 func createFirstEtcd(ctx context.Context, k *node.Kit, ignores []string) error {
 	ih := k.First
-	if err := runKubeadmStepAt(ctx, k, ih, kubehost.InitConfig, "etcd-create", FirstEtcdScript, kubeadm.Init{}, strings.Join(ignores, ",")); err != nil {
+	if err := runKubeadmStepAt(ctx, k, ih, kubehost.InitConfig, "etcd-create", firstEtcdScript, kubeadm.Init{}, strings.Join(ignores, ",")); err != nil {
 		return err
 	}
 	if err := awaitKubelet(ctx, k.Session, ih); err != nil {
@@ -83,7 +75,7 @@ func createFirstEtcd(ctx context.Context, k *node.Kit, ignores []string) error {
 	if err := phase.Wait(starting, gate.EtcdServes(k.Session, ih)); err != nil {
 		return err
 	}
-	return runKubeadmStepAt(ctx, k, ih, kubehost.InitConfig, "etcd-harden", HardenFirstEtcdScript, etcdCreated.config(), layout.EtcdArgument(ih))
+	return runKubeadmStepAt(ctx, k, ih, kubehost.InitConfig, "etcd-harden", hardenFirstEtcdScript, etcdCreated.config(), layout.EtcdArgument(ih))
 }
 
 // StoreClusterStateAfterInit is StoreClusterStateExisting for a run that may create the cluster.

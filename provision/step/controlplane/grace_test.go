@@ -28,7 +28,7 @@ func TestALongerShutdownDelayIsWaitedFor(t *testing.T) {
 			t.Errorf("%s, limit %s: %q, %v; want %s", row.flags, row.limit, got, err, row.want)
 		}
 	}
-	for _, script := range []string{StopComponentsScript, GracefulShutdownScript} {
+	for _, script := range []string{StopComponentsScript, gracefulShutdownScript} {
 		if !strings.Contains(script, `grace=$(longer "$p" "$grace")`) {
 			t.Errorf("this script does not extend its limit:\n%s", script)
 		}

@@ -13,6 +13,7 @@ import (
 
 	"github.com/ha-install/ha-install/inventory"
 	"github.com/ha-install/ha-install/provision/base/phase"
+	"github.com/ha-install/ha-install/provision/base/shell"
 	"github.com/ha-install/ha-install/provision/check/gate"
 	"github.com/ha-install/ha-install/provision/etcd"
 	"github.com/ha-install/ha-install/provision/etcd/quorum"
@@ -177,35 +178,10 @@ func ownClusterEntry(command []string, members string) string {
 	return members
 }
 
-// SwapEtcdManifestScript changes the manifest of etcd while the kubelet is stopped: a
-// running kubelet takes over 40 s to act on it, one that starts acts at once.
-//
-// It first stops all four static pods, so the kubelet starts etcd and the API server
-// together, in 4 s. Each would cause trouble if left running. The old etcd would stay
-// until the kubelet reaches the API server, and the new one would crash once on its port
-// (18 s). An API server that outlives its etcd reports ready while some etcd clients still
-// back off, and fails writes for seconds. A controller manager or scheduler that outlives
-// its API server stays leader but sees no new pod for 10 s.
-//
-// If $6 is "leave", the API server shuts down gracefully: it reports not ready, keeps
-// serving briefly, sends its clients elsewhere and exits. It is killed after 30 s, as the
-// kubelet would do. "now" kills it at once.
-//
-// If kubectl is installed, the mirror pods are deleted through the endpoint. Otherwise the
-// kubelet deletes them itself, which can block it for 34 s.
-//
-//	$1 the new manifest, in a directory that is removed once empty
-//	$2 where it belongs   $3 the node's name
-//	$4 $5 arguments that tell this host's etcd and API server from others
-var SwapEtcdManifestScript = `set -eu
-node=$3 etcd=$4 api=$5
-case $6 in
-leave) grace=` + timing.Polls(timing.APIServerExit) + ` ;;
-*) grace=1 ;;
-esac
-` + StopComponentsScript + `mv -f -- "$1" "$2"
-rmdir -- "${1%/*}" 2>/dev/null || :
-`
+var swapEtcdManifestScript = shell.Script(scripts, "controlplane/swap_etcd_manifest.sh", shell.Values{
+	"API_SERVER_EXIT_POLLS": timing.Polls(timing.APIServerExit),
+	"STOP_COMPONENTS":       StopComponentsScript,
+})
 
 // RestartEtcdWith restarts a master's control plane components with a new etcd manifest.
 // It is for the Change of a Turn.
@@ -221,7 +197,7 @@ func replaceEtcdManifest(ctx context.Context, h host.Host, ih inventory.Host, co
 	if _, err := h.Upload(ctx, host.File{Path: staged, Mode: 0o600, Content: content}); err != nil {
 		return err
 	}
-	return kubehost.RunStep(ctx, h, "manifest-etcd", nil, "sh", "-c", SwapEtcdManifestScript, "sh", staged, layout.EtcdManifest, ih.Name, layout.EtcdArgument(ih), layout.APIArgument(ih), shutdown)
+	return kubehost.RunStep(ctx, h, "manifest-etcd", nil, "sh", "-c", swapEtcdManifestScript, "sh", staged, layout.EtcdManifest, ih.Name, layout.EtcdArgument(ih), layout.APIArgument(ih), shutdown)
 }
 
 // EtcdRunsHardened waits until the etcd process, not just its manifest, has the flags that
@@ -243,11 +219,7 @@ func EtcdRunsHardened(s *session.Session, ih inventory.Host) phase.Check {
 }
 
 // EtcdCommandScript prints the command line of each etcd process.
-const EtcdCommandScript = `for p in /proc/[0-9]*; do
-	[ "$(cat "$p/comm" 2>/dev/null)" = etcd ] && tr '\0' ' ' <"$p/cmdline" && echo
-done
-exit 0
-`
+var EtcdCommandScript = shell.Script(scripts, "controlplane/etcd_command.sh", nil)
 
 func explainClusterState() []phase.Change {
 	return []phase.Change{{

@@ -12,6 +12,7 @@ import (
 
 	"github.com/ha-install/ha-install/inventory"
 	"github.com/ha-install/ha-install/provision/base/phase"
+	"github.com/ha-install/ha-install/provision/base/shell"
 	"github.com/ha-install/ha-install/provision/check/gate"
 	"github.com/ha-install/ha-install/provision/etcd"
 	"github.com/ha-install/ha-install/provision/etcd/quorum"
@@ -32,54 +33,22 @@ import (
 // discovery. Work that needs no quorum runs on all masters in parallel, ahead of time.
 // Only the etcd membership change runs one master at a time, behind our quorum gate.
 
-// PrepareMasterScript generates the leaf certificates and kubeconfigs; kubeadm reuses valid
-// ones. etcd's directory is known to hold no member, but may be a non-empty mount point.
-const PrepareMasterScript = `set -eu
-kubeadm init phase preflight --config "$1" --ignore-preflight-errors DirAvailable--var-lib-etcd
-kubeadm init phase certs all --config "$1"
-for name in admin kubelet controller-manager scheduler; do
-	kubeadm init phase kubeconfig "$name" --config "$1"
-done
-`
+var prepareMasterScript = shell.Script(scripts, "controlplane/prepare_master.sh", nil)
+var startLearnerScript = shell.Script(scripts, "controlplane/start_learner.sh", nil)
 
-// StartLearnerScript starts the kubelet with only etcd. This first manifest lists the other
-// members, so that etcd can find the cluster.
-const StartLearnerScript = `set -eu
-kubeadm init phase etcd local --config "$1"
-kubeadm init phase kubelet-start --config "$1"
-`
+var finalManifestsScript = shell.Script(scripts, "controlplane/final_manifests.sh", shell.Values{
+	"KEEP":             SaveDocumentsFunction,
+	"STOP_PROCESS":     StopProcessFunctions,
+	"SETTINGS_FILE":    layout.SettingsFile,
+	"KUBELET_ROTATION": kubeletRotationScript,
+})
 
-// FinalManifestsScript writes etcd's final manifest, once etcd has data, and the other static
-// pods. The final manifest lists only this member. If it listed peers and the data were
-// lost, etcd would fetch its old ID from them and vote with an empty log. Without peers it
-// exits instead.
-//
-// etcd's manifest is written last: while it lists peers, a rerun repeats the script. The
-// kubelet is stopped because a running one takes over 40 s to act on a change; a starting
-// one acts at once. $2 is an argument that identifies this host's etcd process.
-//
-// kubeadm restarts the kubelet after switching it to its rotating certificate.
-var FinalManifestsScript = `set -eu
-` + SaveDocumentsFunction + `trap 'systemctl start kubelet.service' EXIT
-systemctl stop kubelet.service
-` + StopProcessFunctions + `stop_etcd "$2"
-kubeadm init phase control-plane all --config "$1"
-keep "$1" ` + layout.SettingsFile + `
-kubeadm init phase etcd local --config "$1"
-` + kubeletRotationScript
+var kubeletRotationScript = shell.Script(scripts, "controlplane/kubelet_rotation.sh", shell.Values{
+	"KUBELET_CONF": kubehost.KubeletConf,
+})
 
-// kubeletRotationScript switches the kubelet to its rotating client certificate, if needed. kubeadm
-// then restarts the kubelet.
-const kubeletRotationScript = `if grep -q client-certificate-data: ` + kubehost.KubeletConf + `; then
-	kubeadm init phase kubelet-finalize enable-client-cert-rotation --config "$1"
-fi
-`
-
-// FinishJoinScript marks the Node as control plane. It retries the certificate switch, in case
-// the host crashed right after etcd's final manifest was written.
-const FinishJoinScript = `set -eu
-` + kubeletRotationScript + `kubeadm init phase mark-control-plane --config "$1"
-`
+// FinishJoinScript marks the Node as control plane.
+var FinishJoinScript = shell.Script(scripts, "controlplane/finish_join.sh", shell.Values{"KUBELET_ROTATION": kubeletRotationScript})
 
 // Names of the detached steps, under which their output is kept on the host.
 const (
@@ -121,7 +90,7 @@ func generateCredentials(ctx context.Context, k *node.Kit, ih inventory.Host) er
 	if err := moveStaleKubeadmFiles(ctx, k, ih, JoinerConfig); err != nil {
 		return err
 	}
-	if err := runKubeadmStepAt(ctx, k, ih, kubehost.InitConfig, StepPrepare, PrepareMasterScript, JoinerConfig); err != nil {
+	if err := runKubeadmStepAt(ctx, k, ih, kubehost.InitConfig, StepPrepare, prepareMasterScript, JoinerConfig); err != nil {
 		return err
 	}
 	h := k.On(ih.Name)
@@ -164,7 +133,7 @@ func awaitJoinSteps(ctx context.Context, s *session.Session, ih inventory.Host) 
 // startLearner starts the kubelet and etcd for the first time. members is etcd's member
 // list, with or without the new member.
 func startLearner(ctx context.Context, k *node.Kit, ih inventory.Host, members []quorum.Member) error {
-	return RunKubeadmStep(ctx, k, ih, StepStart, StartLearnerScript, kubeadm.Init{
+	return RunKubeadmStep(ctx, k, ih, StepStart, startLearnerScript, kubeadm.Init{
 		EtcdExisting: true, InitialCluster: initialCluster(ih, members),
 	})
 }
@@ -282,7 +251,7 @@ func installFinalManifests(ctx context.Context, k *node.Kit, ih inventory.Host, 
 	if err := node.FirstTaints(k.Cluster, ih).Add(ctx, h); err != nil { // it registers once its own API server runs
 		return err
 	}
-	return StartKubeletAfterFailure(ctx, h, RunKubeadmStep(ctx, k, ih, StepSettle, FinalManifestsScript, kubeadm.Init{EtcdExisting: true}, layout.EtcdArgument(ih)))
+	return StartKubeletAfterFailure(ctx, h, RunKubeadmStep(ctx, k, ih, StepSettle, finalManifestsScript, kubeadm.Init{EtcdExisting: true}, layout.EtcdArgument(ih)))
 }
 
 // promoteLearner makes the learner a voter once it has caught up and a fresh quorum check passes.

@@ -10,6 +10,7 @@ import (
 
 	"github.com/ha-install/ha-install/inventory"
 	"github.com/ha-install/ha-install/provision/base/phase"
+	"github.com/ha-install/ha-install/provision/base/shell"
 	"github.com/ha-install/ha-install/provision/etcd"
 	"github.com/ha-install/ha-install/provision/etcd/quorum"
 	"github.com/ha-install/ha-install/provision/machine/kubehost"
@@ -31,34 +32,9 @@ const (
 	maxAcknowledgedRoundTrip = timing.MaxAPIPause/2 - timing.PauseAckTimeout - inFlightWait
 )
 
-// PauseAPIServerScript pauses the API server that advertises $1 when it reads "hold ...". It
-// resumes it on any other line, at end of input, or after $2 seconds. A detached watchdog
-// gets each line first and enforces that timeout, even if we or the script die. The script
-// prints "ready", then echoes each line after acting on it.
-const PauseAPIServerScript = `set -u
-` + kubehost.ProcessFunction + `api=$(processes kube-apiserver "--advertise-address=$1")
-[ -n "$api" ] || exit 0
-most=$2
-set -- $api
-exec 3>&1
-{
-	while read -r word; do
-		echo "$word"
-		case $word in
-		hold*) kill -s STOP "$@" ;;
-		*) kill -s CONT "$@" ;;
-		esac
-		echo "$word" >&3
-	done
-	kill -s CONT "$@"
-} | setsid -f bash -c '
-most=$1; shift
-echo ready >&3
-exec 3>&-
-while read -r word; do
-	case $word in hold*) read -r -t "$most" word || kill -s CONT "$@" ;; esac
-done' bash "$most" "$@" >/dev/null 2>&1
-`
+var pauseAPIServerScript = shell.Script(scripts, "controlplane/pause_api_server.sh", shell.Values{
+	"PROCESSES": kubehost.ProcessFunction,
+})
 
 // MoveLeadershipFrom moves etcd leadership to another member if ih is the leader.
 func MoveLeadershipFrom(ctx context.Context, s *session.Session, ih inventory.Host) error {
@@ -114,7 +90,7 @@ func startAPIPausers(ctx context.Context, s *session.Session) apiPausers {
 			defer close(one.ended)
 			_, _ = h.Run(ctx, host.Command{
 				Argv: []string{
-					"sh", "-c", PauseAPIServerScript, "sh", ih.IP().String(),
+					"sh", "-c", pauseAPIServerScript, "sh", ih.IP().String(),
 					strconv.FormatFloat(timing.MaxAPIPause.Seconds(), 'f', -1, 64),
 				},
 				Stdin: reads, Stdout: &lineChannelWriter{to: one.acks},

@@ -54,7 +54,7 @@ func TestPauseAPIServerScript(t *testing.T) {
 	}
 	begin := func(address string) script {
 		t.Helper()
-		c := exec.CommandContext(t.Context(), "sh", "-c", PauseAPIServerScript, "sh", address, fmt.Sprint(most.Seconds()))
+		c := exec.CommandContext(t.Context(), "sh", "-c", pauseAPIServerScript, "sh", address, fmt.Sprint(most.Seconds()))
 		c.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
 		in, err := c.StdinPipe()
 		if err != nil {

@@ -5,6 +5,7 @@ import (
 	"path"
 
 	"github.com/ha-install/ha-install/inventory"
+	"github.com/ha-install/ha-install/provision/base/shell"
 	"github.com/ha-install/ha-install/provision/machine/kubehost"
 	"github.com/ha-install/ha-install/provision/machine/layout"
 	"github.com/ha-install/ha-install/provision/machine/system"
@@ -33,38 +34,11 @@ func RestartOf(ih inventory.Host, graceful bool) Restart {
 	return restartNow
 }
 
-// SwapFilesScript renames staged files into place while their readers are stopped. The kubelet
-// needs each of its *-current.pem to be a link, and keeps the older certificates beside it.
-//
-//	$1 a Restart   $2 the node's name
-//	$3 $4 arguments that identify this host's etcd and API server   $5... the files
-var SwapFilesScript = `set -eu
-how=$1 node=$2 etcd=$3 api=$4 grace=0
-shift 4
-[ "$how" != leave ] || grace=` + timing.Polls(timing.APIServerExit) + `
-case $how in
-kubelet)
-	trap 'systemctl start kubelet.service' EXIT
-	systemctl stop kubelet.service
-	;;
-now | leave)
-` + StopComponentsScript + `	;;
-esac
-for file; do
-	staged=${file%/*}/.${file##*/}.ha-install
-	case $file in *-current.pem)
-		dated=${file%current.pem}$(date -u +%F-%H-%M-%S).pem
-		mv -f -- "$staged" "$dated"
-		ln -s -- "$dated" "$staged"
-		;;
-	esac
-	mv -fT -- "$staged" "$file"
-	sync -- "${file%/*}"
-done
-[ "$how" != nothing ] || exit 0
-systemctl start kubelet.service
-rm -f -- ` + layout.RestartOwedFile + `
-`
+var swapFilesScript = shell.Script(scripts, "controlplane/swap_files.sh", shell.Values{
+	"API_SERVER_EXIT_POLLS": timing.Polls(timing.APIServerExit),
+	"STOP_COMPONENTS":       StopComponentsScript,
+	"RESTART_OWED_FILE":     layout.RestartOwedFile,
+})
 
 // StagedPath is where a file waits for its swap. The dot hides a manifest from the kubelet.
 func StagedPath(file string) string {
@@ -93,7 +67,7 @@ func stageFiles(ctx context.Context, h host.Host, files []host.File, how Restart
 }
 
 func swapStaged(ctx context.Context, h host.Host, ih inventory.Host, files []host.File, how Restart) error {
-	argv := []string{"sh", "-c", SwapFilesScript, "sh", string(how), ih.Name, layout.EtcdArgument(ih), layout.APIArgument(ih)}
+	argv := []string{"sh", "-c", swapFilesScript, "sh", string(how), ih.Name, layout.EtcdArgument(ih), layout.APIArgument(ih)}
 	for _, f := range files {
 		argv = append(argv, f.Path)
 	}

@@ -21,7 +21,7 @@ func TestSwapKeepsAKubeletsOlderCertificate(t *testing.T) {
 	if err := os.Symlink(older, current); err != nil {
 		t.Fatal(err)
 	}
-	if out, err := exec.CommandContext(t.Context(), "sh", "-c", SwapFilesScript, "sh", string(RestartNothing), "cp-1", "", "", plain, current).CombinedOutput(); err != nil {
+	if out, err := exec.CommandContext(t.Context(), "sh", "-c", swapFilesScript, "sh", string(RestartNothing), "cp-1", "", "", plain, current).CombinedOutput(); err != nil {
 		t.Fatalf("%v: %s", err, out)
 	}
 	for file, want := range map[string]string{plain: "new", current: "new", older: "old"} {

@@ -21,9 +21,6 @@ import (
 	"github.com/ha-install/ha-install/templates/timing"
 )
 
-// StaticPodsScript prints a master's manifests and its components' processes.
-var StaticPodsScript = staticpod.Script
-
 // proofs returns the checks that the host must pass before the next one stops.
 func (t *activeTurn) proofs() []phase.Check {
 	if !t.isMaster() {

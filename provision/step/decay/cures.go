@@ -3,7 +3,7 @@ package decay
 import (
 	"bytes"
 	"context"
-	_ "embed"
+	"embed"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -20,6 +20,7 @@ import (
 
 	"github.com/ha-install/ha-install/provision/base/advice"
 	"github.com/ha-install/ha-install/provision/base/phase"
+	"github.com/ha-install/ha-install/provision/base/shell"
 	"github.com/ha-install/ha-install/provision/kube"
 	"github.com/ha-install/ha-install/provision/kube/workload"
 	"github.com/ha-install/ha-install/provision/machine/declared"
@@ -28,16 +29,15 @@ import (
 	"github.com/ha-install/ha-install/provision/run/session"
 )
 
+//go:embed *.sh
+var scripts embed.FS
+
 // The scripts that repair a node's pod network in place.
 var (
-	//go:embed free.sh
-	FreeScript string
-	//go:embed reserve.sh
-	ReserveScript string
-	//go:embed bridge.sh
-	BridgeScript string
-	//go:embed ports.sh
-	PortsScript string
+	freeScript    = shell.Script(scripts, "decay/free.sh", nil)
+	reserveScript = shell.Script(scripts, "decay/reserve.sh", nil)
+	bridgeScript  = shell.Script(scripts, "decay/bridge.sh", nil)
+	portsScript   = shell.Script(scripts, "decay/ports.sh", nil)
 )
 
 func (r repair) cure(ctx context.Context, client *kube.Client, g declared.LiveGap) error {
@@ -89,7 +89,7 @@ func (r repair) freeAddresses(ctx context.Context, client *kube.Client, leaked [
 	if err != nil {
 		return err
 	}
-	argv := []string{"sh", "-c", FreeScript, "ha-install-free-addresses", declared.LeaseDirectory}
+	argv := []string{"sh", "-c", freeScript, "ha-install-free-addresses", declared.LeaseDirectory}
 	for _, a := range leaked {
 		has := func(p corev1.Pod) bool {
 			return !hasEnded(&p) && slices.Contains(p.Status.PodIPs, corev1.PodIP{IP: a.String()})
@@ -102,7 +102,7 @@ func (r repair) freeAddresses(ctx context.Context, client *kube.Client, leaked [
 }
 
 func (r repair) reserveAddresses(ctx context.Context, of []declared.Sandbox) error {
-	argv := []string{"sh", "-c", ReserveScript, "ha-install-reserve-addresses", declared.LeaseDirectory}
+	argv := []string{"sh", "-c", reserveScript, "ha-install-reserve-addresses", declared.LeaseDirectory}
 	for _, s := range of {
 		for _, a := range s.Unreserved {
 			argv = append(argv, s.ID, a.String())
@@ -120,7 +120,7 @@ func (r repair) raiseBridge(ctx context.Context, loose []declared.Sandbox) error
 	for _, subnet := range subnetsOf(r.Cluster, n) {
 		gateways = append(gateways, netip.PrefixFrom(subnet.Addr().Next(), subnet.Bits()).String())
 	}
-	argv := []string{"sh", "-c", BridgeScript, "ha-install-raise-bridge", strings.Join(gateways, " ")}
+	argv := []string{"sh", "-c", bridgeScript, "ha-install-raise-bridge", strings.Join(gateways, " ")}
 	for _, s := range loose {
 		argv = append(argv, s.Link)
 	}
@@ -142,7 +142,7 @@ func (r repair) mapHostPorts(ctx context.Context, of []declared.Sandbox) error {
 		if err != nil {
 			return fmt.Errorf("%s: %w", file, err)
 		}
-		argv := []string{"sh", "-c", PortsScript, "ha-install-map-ports", s.ID, netns, file}
+		argv := []string{"sh", "-c", portsScript, "ha-install-map-ports", s.ID, netns, file}
 		if _, err := h.Run(ctx, host.Command{Argv: argv, Stdin: bytes.NewReader(input), Stdout: io.Discard}); err != nil {
 			return fmt.Errorf("mapping the host ports of %s: %w", s.Pod, err)
 		}

@@ -2,12 +2,14 @@ package etcddata
 
 import (
 	"context"
+	"embed"
 	"fmt"
 	"strconv"
 
 	"github.com/ha-install/ha-install/inventory"
 	"github.com/ha-install/ha-install/provision/backup/ferry"
 	"github.com/ha-install/ha-install/provision/base/phase"
+	"github.com/ha-install/ha-install/provision/base/shell"
 	"github.com/ha-install/ha-install/provision/machine/hostfiles"
 	"github.com/ha-install/ha-install/provision/machine/kubehost"
 	"github.com/ha-install/ha-install/provision/machine/layout"
@@ -16,62 +18,17 @@ import (
 	"github.com/ha-install/ha-install/provision/step/controlplane"
 )
 
-// UnpackScript builds a new member's data from the snapshot, beside the current data, so
-// that a bad snapshot fails while everything still runs. The marker is written last and
-// moves with the data.
-//
-//	$1 the snapshot  $2 token  $3 member's name  $4 initial cluster
-//	$5 its own peer URL  $6 revision bump
-const UnpackScript = `set -eu
-mkdir -p /var/lib/etcd
-chmod 0700 /var/lib/etcd
-cd /var/lib/etcd
-rm -rf -- restore-*
-etcdutl snapshot restore "$1" --name "$3" --initial-cluster "$4" --initial-cluster-token "$2" --initial-advertise-peer-urls "$5" \
-	--data-dir "restore-$2.part" --bump-revision "$6" --mark-compacted
-printf '%s\n' "$2" >"restore-$2.part/member/` + state.RestoreMark + `"
-mv -T -- "restore-$2.part" "restore-$2"
-sync -f .
-`
+//go:embed *.sh
+var scripts embed.FS
 
-// StopControlPlaneScript stops a master's control plane so that neither the kubelet nor a reboot
-// restarts it. etcd's clients stop first, so that its log ends at nearly the same entry
-// on all masters.
-//
-//	$1 where manifests are kept  $2 $3 arguments that identify this host's etcd and API server
-var StopControlPlaneScript = `set -eu
-systemctl stop kubelet.service
-mkdir -p -m 0700 "$1"
-for c in kube-apiserver kube-controller-manager kube-scheduler etcd; do
-	if [ -e "/etc/kubernetes/manifests/$c.yaml" ]; then mv -f -- "/etc/kubernetes/manifests/$c.yaml" "$1/$c.yaml"; fi
-done
-` + controlplane.StopProcessFunctions + `ends kube-apiserver "$3" KILL
-ends kube-controller --kubeconfig=/etc/kubernetes/controller-manager.conf KILL
-ends kube-scheduler --kubeconfig=/etc/kubernetes/scheduler.conf KILL
-stop_etcd "$2"
-`
+var unpackScript = shell.Script(scripts, "etcddata/unpack.sh", shell.Values{"RESTORE_MARK": state.RestoreMark})
 
-// MarkKeptScript marks the data about to be moved aside, so that an abandoned restore
-// can find it again. It skips a directory without a write-ahead log.
-//
-//	$1 token
-const MarkKeptScript = `set -eu
-cd /var/lib/etcd
-for f in member/wal/*.wal; do
-	if [ -e "$f" ]; then printf '%s\n' "$1" >member/` + state.KeptMark + `; break; fi
-done
-`
+var stopControlPlaneScript = shell.Script(scripts, "etcddata/stop_control_plane.sh", shell.Values{
+	"STOP_PROCESS": controlplane.StopProcessFunctions,
+})
 
-// SwapDataScript moves the new data into place. The old data must already be gone.
-//
-//	$1 token
-const SwapDataScript = `set -eu
-cd /var/lib/etcd
-if [ -e member ]; then echo "/var/lib/etcd/member is still there" >&2; exit 1; fi
-mv -T -- "restore-$1/member" member
-rm -rf -- "restore-$1"
-sync -f .
-`
+var markKeptScript = shell.Script(scripts, "etcddata/mark_kept.sh", shell.Values{"KEPT_MARK": state.KeptMark})
+var swapDataScript = shell.Script(scripts, "etcddata/swap_data.sh", nil)
 
 // Unpack builds the new member's data beside the current data.
 func (r *Rebuild) Unpack(ih inventory.Host) phase.Phase {
@@ -84,7 +41,7 @@ func (r *Rebuild) Unpack(ih inventory.Host) phase.Phase {
 			// etcdutl reads the data twice: to copy it, and to compare the copy's checksum.
 			work := ferry.Work{What: "etcdutl on " + ih.Name + " unpacks the snapshot", Files: kubehost.EtcdDir + "/restore-", Bytes: 2 * r.Source.Size}
 			return work.Follow(ctx, r.On(ih.Name), func(ctx context.Context) error {
-				return r.runDetached(ctx, ih, "restore-unpack", UnpackScript, r.Source.hostPath(),
+				return r.runDetached(ctx, ih, "restore-unpack", unpackScript, r.Source.hostPath(),
 					r.Note.Token, ih.Name, r.Note.Cluster, layout.PeerURL(ih), strconv.FormatInt(r.Note.Bump, 10))
 			})
 		},
@@ -121,7 +78,7 @@ func (r *Rebuild) Stop(ih inventory.Host) phase.Phase {
 }
 
 func (r *Rebuild) stopControlPlane(ctx context.Context, ih inventory.Host) error {
-	return r.runDetached(ctx, ih, "restore-stop", StopControlPlaneScript,
+	return r.runDetached(ctx, ih, "restore-stop", stopControlPlaneScript,
 		layout.ParkedManifestDir, layout.EtcdArgument(ih), layout.APIArgument(ih))
 }
 
@@ -144,14 +101,14 @@ func (r *Rebuild) SwapData(ih inventory.Host) phase.Phase {
 		Do: func(ctx context.Context) error {
 			h := r.On(ih.Name)
 			if !r.Note.CreatedDataOn(r.Seen[ih.Name]) { // otherwise the original data is already aside
-				if err := system.RunAll(ctx, h, []string{"sh", "-c", MarkKeptScript, "sh", r.Note.Token}); err != nil {
+				if err := system.RunAll(ctx, h, []string{"sh", "-c", markKeptScript, "sh", r.Note.Token}); err != nil {
 					return err
 				}
 			}
 			if err := hostfiles.MoveAside(ctx, h, layout.EtcdMemberDir); err != nil {
 				return err
 			}
-			return system.RunAll(ctx, h, []string{"sh", "-c", SwapDataScript, "sh", r.Note.Token})
+			return system.RunAll(ctx, h, []string{"sh", "-c", swapDataScript, "sh", r.Note.Token})
 		},
 		Gate: []phase.Check{r.NewDataInPlace(ih)},
 		Explain: phase.Explains(phase.Change{

@@ -5,6 +5,7 @@ import (
 
 	"github.com/ha-install/ha-install/inventory"
 	"github.com/ha-install/ha-install/provision/base/phase"
+	"github.com/ha-install/ha-install/provision/base/shell"
 	"github.com/ha-install/ha-install/provision/machine/hostfiles"
 	"github.com/ha-install/ha-install/provision/machine/layout"
 	"github.com/ha-install/ha-install/provision/machine/system"
@@ -12,24 +13,7 @@ import (
 	"github.com/ha-install/ha-install/provision/run/state"
 )
 
-// RollBackScript moves back the data that MarkKeptScript marked and the static pod
-// manifests that StopControlPlaneScript moved. Then it starts the kubelet.
-//
-//	$1 directory of the saved manifests  $2 token of the data, "" if already in place
-const RollBackScript = `set -eu
-if [ -n "$2" ]; then
-	for d in /var/lib/etcd/member.ha-install-*; do
-		if [ "$(cat "$d/` + state.KeptMark + `" 2>/dev/null)" != "$2" ]; then continue; fi
-		mv -T -- "$d" /var/lib/etcd/member
-		sync -f /var/lib/etcd
-		break
-	done
-fi
-for f in "$1"/*.yaml; do
-	if [ -e "$f" ]; then mv -f -- "$f" /etc/kubernetes/manifests/; fi
-done
-systemctl start kubelet.service
-`
+var rollBackScript = shell.Script(scripts, "etcddata/roll_back.sh", shell.Values{"KEPT_MARK": state.KeptMark})
 
 // RollBackMaster restarts a master with its old data, and moves the abandoned new data aside. A
 // master without old data stays stopped: its member would have forgotten its votes.
@@ -47,7 +31,7 @@ func (r *Rebuild) RollBackMaster(ih inventory.Host, n state.RestoreNote, m state
 					return nil
 				}
 			}
-			return system.RunAll(ctx, h, []string{"sh", "-c", RollBackScript, "sh", layout.ParkedManifestDir, mark})
+			return system.RunAll(ctx, h, []string{"sh", "-c", rollBackScript, "sh", layout.ParkedManifestDir, mark})
 		},
 		Explain: func(context.Context) ([]phase.Change, error) {
 			if !n.HasOldData(m) {

@@ -7,6 +7,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/ha-install/ha-install/provision/base/shell"
 	"github.com/ha-install/ha-install/provision/run/state"
 )
 
@@ -38,21 +39,21 @@ func TestRollBackScriptFindsOldData(t *testing.T) {
 	put("etcd/member.ha-install-1/wal/0.wal", "of an earlier restore")
 	put("etcd/member.ha-install-1/"+state.KeptMark, "prod-1\n")
 	put("etcd/member/snap/db", "")
-	if run(MarkKeptScript, "prod-2"); there("etcd/member/" + state.KeptMark) {
+	if run(markKeptScript, "prod-2"); there("etcd/member/" + state.KeptMark) {
 		t.Error("an empty database is marked")
 	}
 	put("etcd/member/wal/0.wal", "current")
-	run(MarkKeptScript, "prod-2")
+	run(markKeptScript, "prod-2")
 	if err := os.Rename(dir+"/etcd/member", dir+"/etcd/member.ha-install-2"); err != nil {
 		t.Fatal(err)
 	}
-	f, err := state.ParseRestoreFacts(run(state.RestoreProbeScript, "no such", "argument"))
+	f, err := state.ParseRestoreFacts(run(shell.Text("state/restore_probe.sh"), "no such", "argument"))
 	if n := (state.RestoreNote{Token: "prod-3", Former: "prod-2"}); err != nil || n.OldDataToken(state.Master{RestoreFacts: f}) != "prod-2" {
 		t.Errorf("kept %q, error %v", f.Kept, err)
 	}
 	put("kubernetes/kept/etcd.yaml", "")
 	put("kubernetes/manifests/other.yaml", "")
-	run(RollBackScript, dir+"/kubernetes/kept", "prod-2")
+	run(rollBackScript, dir+"/kubernetes/kept", "prod-2")
 	if data, err := os.ReadFile(dir + "/etcd/member/wal/0.wal"); string(data) != "current" || !there("kubernetes/manifests/etcd.yaml") || !there("etcd/member.ha-install-1") {
 		t.Errorf("data %q, %v", data, err)
 	}

@@ -8,6 +8,7 @@ import (
 
 	"github.com/ha-install/ha-install/inventory"
 	"github.com/ha-install/ha-install/provision/base/phase"
+	"github.com/ha-install/ha-install/provision/base/shell"
 	"github.com/ha-install/ha-install/provision/check/gate"
 	"github.com/ha-install/ha-install/provision/kube"
 	"github.com/ha-install/ha-install/provision/machine/kubehost"
@@ -20,35 +21,13 @@ import (
 	"github.com/ha-install/ha-install/templates/timing"
 )
 
-// StartEtcdScript writes etcd's manifest and starts the kubelet with only that pod. On a
-// bare host it also configures the kubelet. It first stops a running etcd, whose quota
-// may have been raised since. A master that was held until it had the new data may start now.
-//
-//	$1 kubeadm's configuration  $2 an argument that identifies this host's etcd
-var StartEtcdScript = `set -eu
-systemctl stop kubelet.service
-kubeadm init phase etcd local --config "$1"
-` + controlplane.StopProcessFunctions + `stop_etcd "$2"
-rm -f ` + gatekeeper.HoldFile("kubelet") + `
-if [ -e ` + kubehost.KubeletConfig + ` ]; then systemctl start kubelet.service; else kubeadm init phase kubelet-start --config "$1"; fi
-`
+var startEtcdScript = shell.Script(scripts, "etcddata/start_etcd.sh", shell.Values{
+	"STOP_PROCESS":      controlplane.StopProcessFunctions,
+	"KUBELET_HOLD_FILE": gatekeeper.HoldFile("kubelet"),
+	"KUBELET_CONFIG":    kubehost.KubeletConfig,
+})
 
-// PlaceManifestsScript moves parked manifests back, or has kubeadm write them.
-//
-//	$1 kubeadm's configuration  $2 where manifests are kept  $3... kubeadm's component names
-const PlaceManifestsScript = `set -eu
-config=$1 kept=$2
-shift 2
-for name in "$@"; do
-	c=kube-$name
-	if [ -e "/etc/kubernetes/manifests/$c.yaml" ]; then continue; fi
-	if [ -e "$kept/$c.yaml" ]; then
-		mv -f -- "$kept/$c.yaml" "/etc/kubernetes/manifests/$c.yaml"
-	else
-		kubeadm init phase control-plane "$name" --config "$config"
-	fi
-done
-`
+var placeManifestsScript = shell.Script(scripts, "etcddata/place_manifests.sh", nil)
 
 // StartEtcd starts a master's new member once all masters have the new data and no old
 // etcd runs. They may have been stopped long ago, so it checks them all again first. The
@@ -69,7 +48,7 @@ func (r *Rebuild) StartEtcd(ih inventory.Host) phase.Phase {
 			// The data already lists the peers. Naming them here would let an emptied member rejoin
 			// under its old ID. On bare hosts, kubeadm init rewrites the same manifest.
 			config := kubeadm.Init{EtcdExisting: !r.Note.NewHosts}
-			return controlplane.RunKubeadmStep(ctx, r.Kit, ih, "restore-etcd", StartEtcdScript, config, layout.EtcdArgument(ih))
+			return controlplane.RunKubeadmStep(ctx, r.Kit, ih, "restore-etcd", startEtcdScript, config, layout.EtcdArgument(ih))
 		},
 		Gate:        []phase.Check{gate.EtcdServes(r.Session, ih)},
 		GateTimeout: timing.RestartTimeout,
@@ -149,7 +128,7 @@ func (r *Rebuild) startComponents(name string, ih inventory.Host, running phase.
 		},
 		Do: func(ctx context.Context) error {
 			args := append([]string{layout.ParkedManifestDir}, components...)
-			return controlplane.RunKubeadmStep(ctx, r.Kit, ih, "restore-place", PlaceManifestsScript, kubeadm.Init{EtcdExisting: true}, args...)
+			return controlplane.RunKubeadmStep(ctx, r.Kit, ih, "restore-place", placeManifestsScript, kubeadm.Init{EtcdExisting: true}, args...)
 		},
 		Gate:        []phase.Check{running},
 		GateTimeout: timing.RestartTimeout,

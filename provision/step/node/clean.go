@@ -2,8 +2,10 @@ package node
 
 import (
 	"context"
+	"embed"
 	"errors"
 
+	"github.com/ha-install/ha-install/provision/base/shell"
 	"github.com/ha-install/ha-install/provision/kube/netplugin"
 	"github.com/ha-install/ha-install/provision/machine/hostfiles"
 	"github.com/ha-install/ha-install/provision/machine/kubehost"
@@ -12,18 +14,10 @@ import (
 	"github.com/ha-install/ha-install/provision/remote/host"
 )
 
-// CleanPodNetworkScript removes the pod network state that kubeadm reset leaves: interfaces, IP
-// leases, and the iptables rules of kube-proxy and flannel. It keeps other rules and the
-// leases of other networks, such as Podman's.
-const CleanPodNetworkScript = `set -u
-for link in cni0 flannel.1 flannel-v6.1 kube-ipvs0; do ip link delete "$link" 2>/dev/null; done
-rm -rf /var/lib/cni/flannel /var/lib/cni/networks/cbr0 /var/lib/cni/results/cbr0-* /run/flannel
-for t in iptables ip6tables; do
-	command -v "$t-save" >/dev/null || continue
-	"$t-save" | grep -v -e KUBE- -e FLANNEL -e CNI- | "$t-restore" 2>/dev/null
-done
-exit 0
-`
+//go:embed *.sh
+var scripts embed.FS
+
+var cleanPodNetworkScript = shell.Script(scripts, "node/clean_pod_network.sh", nil)
 
 // seccompProfiles holds the administrator's profiles, which kubeadm reset would delete.
 const seccompProfiles = "/var/lib/kubelet/seccomp"
@@ -54,7 +48,7 @@ func Clean(ctx context.Context, h host.Host) error {
 	if err := RemoveCilium(ctx, h); err != nil {
 		return err
 	}
-	return system.RunAll(ctx, h, []string{"sh", "-c", CleanPodNetworkScript})
+	return system.RunAll(ctx, h, []string{"sh", "-c", cleanPodNetworkScript})
 }
 
 // RemoveCilium takes Cilium's programs, links and rules out of a host's kernel, whoever has installed it.
@@ -67,7 +61,4 @@ func RemoveCilium(ctx context.Context, h host.Host) error {
 	return system.RunAll(ctx, h, netplugin.Cilium{}.RemoveCommand())
 }
 
-// resetScript runs kubeadm if it exists. An interrupted run may not have installed it.
-const resetScript = `command -v kubeadm >/dev/null || exit 0
-exec kubeadm "$@"
-`
+var resetScript = shell.Script(scripts, "node/reset.sh", nil)

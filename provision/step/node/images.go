@@ -3,7 +3,6 @@ package node
 import (
 	"context"
 	"crypto/sha256"
-	_ "embed"
 	"encoding/hex"
 	"errors"
 	"fmt"
@@ -14,6 +13,7 @@ import (
 
 	"github.com/ha-install/ha-install/inventory"
 	"github.com/ha-install/ha-install/provision/base/phase"
+	"github.com/ha-install/ha-install/provision/base/shell"
 	"github.com/ha-install/ha-install/provision/base/units"
 	"github.com/ha-install/ha-install/provision/machine/spread"
 	"github.com/ha-install/ha-install/provision/machine/system"
@@ -97,7 +97,7 @@ func storeImages(ctx context.Context, k *Kit, ih inventory.Host, h host.Host, it
 // importStored imports an archive whose checksum the host has verified. It reports false if the
 // archive is gone, as after a lost connection.
 func importStored(ctx context.Context, h host.Host, item bundle.Item, adopted bool) (bool, error) {
-	argv := append([]string{"sh", "-c", FromFileScript, "from-file", spread.Stored(item.SHA256)}, importCommand(adopted)...)
+	argv := append([]string{"sh", "-c", fromFileScript, "from-file", spread.Stored(item.SHA256)}, importCommand(adopted)...)
 	_, err := h.Run(ctx, host.Command{Argv: argv, Stdin: strings.NewReader("")}) // with an input, the next run may end it
 	if failed, ok := errors.AsType[*host.RunError](err); ok && failed.Code == exitNoFile {
 		return false, nil
@@ -105,16 +105,14 @@ func importStored(ctx context.Context, h host.Host, item bundle.Item, adopted bo
 	return true, err
 }
 
-// FromFileScript runs a command with a file as its input.
-//
-//go:embed from_file.sh
-var FromFileScript string
+// fromFileScript runs a command with a file as its input.
+var fromFileScript = shell.Script(scripts, "node/from_file.sh", nil)
 
 const exitNoFile = 44
 
 func importCommand(adopted bool) []string {
 	if adopted {
-		return []string{"sh", "-c", ImportScript}
+		return []string{"sh", "-c", importScript}
 	}
 	return []string{"ctr", "-n", "k8s.io", "images", "import", "--local", "--sync-fs", "-"}
 }
@@ -142,12 +140,7 @@ func importImage(ctx context.Context, k *Kit, h host.Host, item bundle.Item, ado
 	return nil
 }
 
-// ImportScript imports an image archive from its input, with any release of containerd.
-const ImportScript = `case $(ctr images import --help 2>&1) in
-*--sync-fs*) exec ctr -n k8s.io images import --local --sync-fs - ;;
-esac
-ctr -n k8s.io images import - && sync
-`
+var importScript = shell.Script(scripts, "node/import.sh", nil)
 
 // MissingImages returns the bundle's images that a host lacks or has with another digest.
 func MissingImages(ctx context.Context, k *Kit, ih inventory.Host, purposes ...string) ([]bundle.Item, error) {

@@ -7,6 +7,7 @@ import (
 
 	"github.com/ha-install/ha-install/inventory"
 	"github.com/ha-install/ha-install/provision/base/phase"
+	"github.com/ha-install/ha-install/provision/base/shell"
 	"github.com/ha-install/ha-install/provision/kube/netplugin"
 	"github.com/ha-install/ha-install/provision/machine/hostfiles"
 	"github.com/ha-install/ha-install/provision/machine/system"
@@ -20,15 +21,7 @@ type leftovers struct {
 	bridge  bool     // cni0 has an address from before, and no container
 }
 
-// LeftoversScript prints the CNI configurations, and the addresses of cni0 unless a container uses it.
-// It prints nothing on a host that is a Node.
-const LeftoversScript = `[ ! -e /var/lib/kubelet/config.yaml ] || exit 0
-for file in /etc/cni/net.d/*.conf /etc/cni/net.d/*.conflist /etc/cni/net.d/*.json; do
-	[ ! -f "$file" ] || printf '%s\n' "$file"
-done
-[ -z "$(ls /sys/class/net/cni0/brif 2>/dev/null)" ] || exit 0
-ip -oneline address show dev cni0 scope global 2>/dev/null | while read -r _ _ _ address _; do echo "$address"; done
-`
+var leftoversScript = shell.Script(scripts, "node/leftovers.sh", nil)
 
 func findLeftovers(ctx context.Context, k *Kit, ih inventory.Host, h host.Reader) (l leftovers, err error) {
 	if !k.Cluster.Spec.Network.CNI.Managed() || k.Facts[ih.Name].Node {
@@ -36,7 +29,7 @@ func findLeftovers(ctx context.Context, k *Kit, ih inventory.Host, h host.Reader
 	}
 	t := netplugin.Of(k.Cluster).Traits()
 	l.plugin = t.Name
-	out, err := h.Query(ctx, "sh", "-c", LeftoversScript, "leftovers")
+	out, err := h.Query(ctx, "sh", "-c", leftoversScript, "leftovers")
 	for line := range strings.Lines(string(out)) {
 		line = strings.TrimSuffix(line, "\n")
 		if _, notAddress := netip.ParsePrefix(line); notAddress == nil {

@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"github.com/ha-install/ha-install/inventory"
+	"github.com/ha-install/ha-install/provision/base/shell"
 	"github.com/ha-install/ha-install/provision/machine/declared"
 	"github.com/ha-install/ha-install/provision/remote/host"
 	"github.com/ha-install/ha-install/provision/run/session"
@@ -39,11 +40,8 @@ func (m softwareGaps) Empty() bool {
 	return len(m.packages)+len(m.fromRepositories)+len(m.kubernetes)+len(m.binaries)+len(m.tools) == 0
 }
 
-// MissingToolsScript prints the arguments that are not found as commands.
-const MissingToolsScript = `for t; do command -v "$t" >/dev/null || echo "$t"; done`
-
-// ToolVersionsScript prints the versions of kubeadm and containerd.
-const ToolVersionsScript = `kubeadm version -o short && containerd --version`
+var missingToolsScript = shell.Script(scripts, "node/missing_tools.sh", nil)
+var toolVersionsScript = shell.Script(scripts, "node/tool_versions.sh", nil)
 
 // checkInstalledSoftware checks a host's preinstalled software before any change. An
 // established host is checked later, because a different version there calls for an
@@ -76,7 +74,7 @@ func missingToolsOf(ctx context.Context, h host.Reader, c *inventory.Cluster, ih
 
 func missingTools(ctx context.Context, h host.Reader, roles []inventory.Role, version string, more ...string) (softwareGaps, error) {
 	var m softwareGaps
-	argv := append([]string{"sh", "-c", MissingToolsScript, "sh"}, more...)
+	argv := append([]string{"sh", "-c", missingToolsScript, "sh"}, more...)
 	for _, role := range roles {
 		argv = append(argv, declared.Programs[role]...)
 	}
@@ -87,7 +85,7 @@ func missingTools(ctx context.Context, h host.Reader, roles []inventory.Role, ve
 	if m.tools = strings.Fields(string(out)); len(m.tools) > 0 || !slices.ContainsFunc(roles, func(r inventory.Role) bool { return r != inventory.RoleLoadBalancer }) {
 		return m, nil
 	}
-	output, err := h.Query(ctx, "sh", "-c", ToolVersionsScript)
+	output, err := h.Query(ctx, "sh", "-c", toolVersionsScript)
 	if err != nil {
 		return m, err
 	}

@@ -10,14 +10,6 @@ import (
 	"github.com/ha-install/ha-install/provision/remote/host"
 )
 
-// The bash scripts by which hosts pass software to each other.
-var (
-	OfferScript    = spread.OfferScript
-	FetchScript    = spread.FetchScript
-	ServerScript   = spread.ServerScript
-	WithdrawScript = spread.WithdrawScript
-)
-
 // ProgramPhase names the phase that brings ha-install itself to the masters of a new cluster, beside their images.
 const ProgramPhase = "program"
 

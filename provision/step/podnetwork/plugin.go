@@ -74,11 +74,3 @@ func explainObjects(names []string) []phase.Change {
 	}
 	return explained
 }
-
-// Commands are those that the pod networks need on hosts, for tests that imitate them.
-type Commands struct{ RemoveFlannel, RemoveCilium, CiliumAddresses []string }
-
-// HostCommands returns them for a pod network's CIDR.
-func HostCommands(cidr string) Commands {
-	return Commands{netplugin.Flannel{}.RemoveCommand(), netplugin.Cilium{}.RemoveCommand(), netplugin.Cilium{}.AddressesCommand(cidr)}
-}

@@ -19,14 +19,6 @@ import (
 	"github.com/ha-install/ha-install/templates/timing"
 )
 
-// The scripts by which masters save, check and move snapshots. FileScript is for bash, and the others only read.
-var (
-	FileScript    = ferry.Script
-	SurveyScript  = ferry.SurveyScript
-	InspectScript = ferry.InspectScript
-	MeasureScript = ferry.MeasureScript
-)
-
 const (
 	// transitExpiry is how long a master keeps the snapshot of a killed `backup create`. A rerun
 	// within that time continues its transfer, and a later one takes a new snapshot.

@@ -2,29 +2,22 @@ package adopt
 
 import (
 	"context"
+	"embed"
 	"encoding/json"
 	"fmt"
 
 	corev1 "k8s.io/api/core/v1"
 
 	"github.com/ha-install/ha-install/inventory"
+	"github.com/ha-install/ha-install/provision/base/shell"
 	"github.com/ha-install/ha-install/provision/check/drift"
 	"github.com/ha-install/ha-install/templates/kubeadm"
 )
 
-// RenderScript prints the static pods that the host's own kubeadm makes of the documents in $1.
-const RenderScript = `set -eu
-dir=$(mktemp -d)
-trap 'rm -rf "$dir"' EXIT
-printf %s "$1" >"$dir/config"
-export KUBEADM_INIT_DRYRUN_DIR="$dir"
-kubeadm init phase etcd local --dry-run --config "$dir/config" >/dev/null
-kubeadm init phase control-plane all --dry-run --config "$dir/config" >/dev/null
-for file in $(find "$dir" -name '*.yaml'); do
-	echo ---
-	cat "$file"
-done
-`
+//go:embed *.sh
+var scripts embed.FS
+
+var renderScript = shell.Script(scripts, "adopt/render.sh", nil)
 
 // findEdits compares a master's static pods with the inventory's.
 func findEdits(ctx context.Context, c *inventory.Cluster, f *foundHost) (map[string]drift.Edit, error) {
@@ -32,7 +25,7 @@ func findEdits(ctx context.Context, c *inventory.Cluster, f *foundHost) (map[str
 	if err != nil {
 		return nil, err
 	}
-	out, err := f.conn.Query(ctx, "sh", "-c", RenderScript, "render", string(documents))
+	out, err := f.conn.Query(ctx, "sh", "-c", renderScript, "render", string(documents))
 	if err != nil {
 		return nil, err
 	}

@@ -15,6 +15,7 @@ import (
 	"sigs.k8s.io/yaml"
 
 	"github.com/ha-install/ha-install/inventory"
+	"github.com/ha-install/ha-install/provision/base/shell"
 	"github.com/ha-install/ha-install/provision/check/drift"
 	"github.com/ha-install/ha-install/provision/kube"
 	"github.com/ha-install/ha-install/provision/machine/kubehost"
@@ -79,7 +80,7 @@ type foundHost struct {
 	inventory.Host
 	node.HostFacts
 	conn          host.Host
-	says          map[string][]string // by FactsScript
+	says          map[string][]string // by factsScript
 	kubeletConfig []byte
 	// The rest is set on masters only.
 	secrets    *node.Secrets
@@ -90,19 +91,7 @@ type foundHost struct {
 	editsErr   error
 }
 
-// FactsScript prints key=value lines about a node.
-const FactsScript = `echo "kubeadm=$(kubeadm version -o short 2>/dev/null)"
-if dpkg-query -W -f '${db:Status-Status}\n' kubelet 2>/dev/null | grep -qx installed || rpm --quiet --query kubelet 2>/dev/null; then echo packaged=yes; fi
-systemctl show --property ExecStart --value kubelet.service | sed -n 's/.*argv\[\]=[^ ]* *\([^;]*\) ;.*/start=\1/p'
-sed -n 's/^KUBELET_KUBEADM_ARGS="\(.*\)"$/flags=\1/p' /var/lib/kubelet/kubeadm-flags.env 2>/dev/null
-for file in /etc/kubernetes/manifests/*; do
-	[ ! -f "$file" ] || echo "manifest=${file##*/}"
-done
-for unit in haproxy keepalived; do
-	! systemctl --quiet is-active "$unit.service" || echo "unit=$unit"
-done
-exit 0
-`
+var factsScript = shell.Script(scripts, "adopt/facts.sh", nil)
 
 // examine reads the cluster and the hosts that answer. It changes nothing.
 func examine(ctx context.Context, s *session.Session) (*examination, error) {
@@ -123,7 +112,7 @@ func (f *foundHost) read(ctx context.Context, c *inventory.Cluster, h host.Host)
 	if f.HostFacts, err = node.ReadHostFacts(ctx, h); err != nil || !f.Node {
 		return err
 	}
-	out, err := h.Query(ctx, "sh", "-c", FactsScript, "adoption-facts")
+	out, err := h.Query(ctx, "sh", "-c", factsScript, "adoption-facts")
 	if err != nil {
 		return err
 	}

@@ -293,11 +293,11 @@ func TestInstalledSoftwareIsChecked(t *testing.T) {
 	fakeclock.Run(t, func(t *testing.T) {
 		w := scenario.NewWorld(t, c)
 		has := []string{"kubeadm", "kubelet", "containerd", "ctr", "runc", "haproxy"}
-		w.Script(node.MissingToolsScript, func(_ *sim.Host, args []string) ([]byte, error) {
+		w.Script("node/missing_tools.sh", func(_ *sim.Host, args []string) ([]byte, error) {
 			missing := slices.DeleteFunc(slices.Clone(args), func(tool string) bool { return slices.Contains(has, tool) })
 			return []byte(strings.Join(missing, "\n")), nil
 		})
-		w.Script(node.ToolVersionsScript, func(*sim.Host, []string) ([]byte, error) {
+		w.Script("node/tool_versions.sh", func(*sim.Host, []string) ([]byte, error) {
 			return []byte(c.Spec.Kubernetes.Version + "\ncontainerd github.com/containerd/containerd/v2 v2.4.2 abc\n"), nil
 		})
 		k := &node.Kit{Session: session.Connect(w.Begin(context.Background(), nil), c, "", w.Dial)}

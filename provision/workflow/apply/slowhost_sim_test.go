@@ -9,7 +9,7 @@ import (
 
 	"github.com/ha-install/ha-install/inventory"
 	"github.com/ha-install/ha-install/provision/base/phase"
-	"github.com/ha-install/ha-install/provision/machine/hostfacts"
+	"github.com/ha-install/ha-install/provision/base/shell"
 	"github.com/ha-install/ha-install/provision/remote/host"
 	"github.com/ha-install/ha-install/provision/run/session"
 	"github.com/ha-install/ha-install/provision/workflow/apply"
@@ -25,7 +25,7 @@ type slowFacts struct {
 }
 
 func (h slowFacts) Query(ctx context.Context, argv ...string) ([]byte, error) {
-	if slices.Contains(argv, hostfacts.Script) {
+	if slices.Contains(argv, shell.Text("hostfacts/facts.sh")) {
 		select {
 		case <-time.After(h.needs):
 		case <-ctx.Done():

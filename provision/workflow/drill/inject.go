@@ -1,20 +1,21 @@
 package drill
 
 import (
-	_ "embed"
+	"embed"
 	"strconv"
 	"time"
+
+	"github.com/ha-install/ha-install/provision/base/shell"
 )
 
+//go:embed scripts/*.sh
+var scripts embed.FS
+
 var (
-	//go:embed scripts/start.sh
-	startScript string
-	//go:embed scripts/inject.sh
-	injectScript string
-	//go:embed scripts/undo.sh
-	undoScript string
-	//go:embed scripts/end.sh
-	endScript string
+	startScript  = shell.Script(scripts, "drill/scripts/start.sh", nil)
+	injectScript = shell.Script(scripts, "drill/scripts/inject.sh", nil)
+	undoScript   = shell.Script(scripts, "drill/scripts/undo.sh", nil)
+	endScript    = shell.Script(scripts, "drill/scripts/end.sh", nil)
 )
 
 // Unit is the transient unit that keeps a fault active. It is not named like a

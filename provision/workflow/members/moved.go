@@ -2,16 +2,20 @@ package members
 
 import (
 	"context"
+	"embed"
 	"net/url"
 	"slices"
 
 	"github.com/ha-install/ha-install/inventory"
+	"github.com/ha-install/ha-install/provision/base/shell"
 	"github.com/ha-install/ha-install/provision/etcd"
 	"github.com/ha-install/ha-install/provision/etcd/quorum"
 )
 
-// HadPeerURLScript prints the etcd manifests with the peer URL $1, also those that an interrupted run has moved aside.
-const HadPeerURLScript = `grep -lsF -e "--initial-advertise-peer-urls=$1" /etc/kubernetes*/manifests/etcd.yaml; exit 0`
+//go:embed *.sh
+var scripts embed.FS
+
+var hadPeerURLScript = shell.Script(scripts, "members/had_peer_url.sh", nil)
 
 // findMoved finds the masters that etcd knows at an earlier address. A host that returns must show that it had
 // that address, or be bare. Without that evidence the member may be another machine's, so the old address
@@ -32,7 +36,7 @@ func (r *replacement) findMoved(ctx context.Context) error {
 			return err
 		}
 		if l.sameName {
-			manifests, err := r.target.On(l.Name).Query(ctx, "sh", "-c", HadPeerURLScript, "had-peer-url", members[i].PeerURL)
+			manifests, err := r.target.On(l.Name).Query(ctx, "sh", "-c", hadPeerURLScript, "had-peer-url", members[i].PeerURL)
 			switch {
 			case err != nil:
 				return err

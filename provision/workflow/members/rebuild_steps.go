@@ -2,7 +2,6 @@ package members
 
 import (
 	"context"
-	_ "embed"
 	"errors"
 	"fmt"
 	"slices"
@@ -14,6 +13,7 @@ import (
 
 	"github.com/ha-install/ha-install/inventory"
 	"github.com/ha-install/ha-install/provision/base/phase"
+	"github.com/ha-install/ha-install/provision/base/shell"
 	"github.com/ha-install/ha-install/provision/check/gate"
 	"github.com/ha-install/ha-install/provision/kube"
 	"github.com/ha-install/ha-install/provision/kube/netplugin"
@@ -32,11 +32,7 @@ import (
 	"github.com/ha-install/ha-install/templates/timing"
 )
 
-//go:embed reset_runtime.sh
-var resetRuntime string
-
-// ResetRuntimeScript ends a node's containers, and moves the state of containerd aside.
-var ResetRuntimeScript = netplugin.WithDropRules(resetRuntime)
+var resetRuntimeScript = shell.Script(scripts, "members/reset_runtime.sh", shell.Values{"DROP_RULES": netplugin.DropRulesFunctions})
 
 const (
 	resetPhase = "reset-runtime"
@@ -151,7 +147,7 @@ func (r *rebuild) reset() phase.Phase {
 
 func (r *rebuild) resetHost(ctx context.Context) error {
 	h := r.On(r.ih.Name)
-	if err := kubehost.RunStep(ctx, h, resetPhase, phase.Teller(ctx), "sh", "-c", ResetRuntimeScript, "ha-install-reset-runtime"); err != nil {
+	if err := kubehost.RunStep(ctx, h, resetPhase, phase.Teller(ctx), "sh", "-c", resetRuntimeScript, "ha-install-reset-runtime"); err != nil {
 		return err
 	}
 	if err := r.removePodNetwork(ctx); err != nil {

@@ -1,6 +1,7 @@
 # shellcheck shell=sh
 # Follows drop_rules.sh. Ends all containers of Kubernetes without containerd's help, and moves containerd's state
 # aside. The pods' directories stay, and with them their volumes. The kubelet and containerd stay stopped.
+__DROP_RULES__
 setting() {
 	value=$(sed -n -E "s/^$1 *= *[\"'](\/[^\"']+)[\"'].*/\1/p" /etc/containerd/config.toml 2>/dev/null || :)
 	echo "${value:-$2}"

@@ -2,11 +2,13 @@ package reboot
 
 import (
 	"context"
+	"embed"
 	"errors"
 	"strings"
 
 	"github.com/ha-install/ha-install/inventory"
 	"github.com/ha-install/ha-install/provision/base/phase"
+	"github.com/ha-install/ha-install/provision/base/shell"
 	"github.com/ha-install/ha-install/provision/check/gate"
 	"github.com/ha-install/ha-install/provision/etcd"
 	"github.com/ha-install/ha-install/provision/etcd/quorum"
@@ -20,37 +22,16 @@ import (
 	"github.com/ha-install/ha-install/templates/timing"
 )
 
-// StateScript prints the boot ID, and then why the host needs a reboot, if it does. $1 is a prefix
-// for its paths. Kernels of another flavour, such as -rt or +debug, do not count as newer.
-const StateScript = `set -eu
-cat /proc/sys/kernel/random/boot_id
-running=$(uname -r)
-flavour() { echo "$1" | sed -E 's/(el|deb)[0-9]+//; s/[-0-9._+]//g'; }
-newest=$(for image in "$1"/boot/vmlinuz-[1-9]* "vmlinuz-$running"; do
-	[ "$(flavour "${image##*vmlinuz-}")" != "$(flavour "$running")" ] || echo "${image##*vmlinuz-}"
-done | sort -V | tail -n 1)
-if [ "$newest" != "$running" ]; then
-	echo "kernel $newest is installed, and $running runs"
-elif [ -e "$1/run/reboot-required" ]; then
-	echo "/run/reboot-required exists"
-elif command -v needs-restarting >/dev/null && LC_ALL=C needs-restarting -r 2>/dev/null | grep -q '^Reboot is required'; then
-	echo "needs-restarting asks for it"
-fi
-`
+//go:embed *.sh
+var scripts embed.FS
 
-// Script reboots a host. A master first shuts its components down gracefully; systemd would kill
-// them in any order. The reboot comes from a timer, so that the step can report its end.
-//
-//	$1 the node's name   $2 $3 arguments that identify a master's etcd and API server, or ""
-var Script = `set -eu
-node=$1 etcd=$2 api=$3 grace=` + timing.Polls(timing.APIServerExit) + `
-if [ -n "$etcd" ]; then
-` + controlplane.StopComponentsScript + `fi
-systemd-run --quiet --collect --on-active=2 --timer-property=AccuracySec=100ms \
-	sh -c 'systemctl reboot || { rm -f ` + ImminentFile + `; [ -z "$0" ] || systemctl start kubelet.service; }' "$etcd"
-trap - EXIT
-: >` + ImminentFile + `
-`
+var stateScript = shell.Script(scripts, "reboot/state.sh", nil)
+
+var rebootScript = shell.Script(scripts, "reboot/reboot.sh", shell.Values{
+	"API_SERVER_EXIT_POLLS": timing.Polls(timing.APIServerExit),
+	"STOP_COMPONENTS":       controlplane.StopComponentsScript,
+	"IMMINENT_FILE":         ImminentFile,
+})
 
 // ImminentFile exists on a host from the end of Script until it shuts down.
 const ImminentFile = "/run/ha-install-rebooting"
@@ -78,7 +59,7 @@ type bootState struct {
 }
 
 func readBoot(ctx context.Context, h host.Reader) (bootState, error) {
-	out, err := h.Query(ctx, "sh", "-c", StateScript, "boot-state", "")
+	out, err := h.Query(ctx, "sh", "-c", stateScript, "boot-state", "")
 	id, reason, _ := strings.Cut(strings.TrimSpace(string(out)), "\n")
 	return bootState{id, reason}, err
 }
@@ -126,7 +107,7 @@ func (r *rollingReboot) requestReboot(ctx context.Context, ih inventory.Host) er
 	if isMaster(ih) {
 		member, api = layout.EtcdArgument(ih), layout.APIArgument(ih)
 	}
-	return kubehost.RunStep(ctx, r.On(ih.Name), "reboot", phase.Sayer(ctx), "sh", "-c", Script, "sh", ih.Name, member, api)
+	return kubehost.RunStep(ctx, r.On(ih.Name), "reboot", phase.Sayer(ctx), "sh", "-c", rebootScript, "sh", ih.Name, member, api)
 }
 
 // inService returns the checks that a node works, and has told the cluster so since it booted.

@@ -2,7 +2,6 @@ package reboot
 
 import (
 	"context"
-	_ "embed"
 	"errors"
 	"fmt"
 	"strconv"
@@ -10,6 +9,7 @@ import (
 
 	"github.com/ha-install/ha-install/inventory"
 	"github.com/ha-install/ha-install/provision/base/phase"
+	"github.com/ha-install/ha-install/provision/base/shell"
 	"github.com/ha-install/ha-install/provision/machine/diagnose"
 	"github.com/ha-install/ha-install/provision/machine/system"
 	"github.com/ha-install/ha-install/provision/remote/host"
@@ -17,14 +17,11 @@ import (
 )
 
 var (
-	//go:embed inhibitors.sh
-	inhibitorFunctions string
-	//go:embed power_off.sh
-	powerOffBody string
+	inhibitorFunctions = shell.Script(scripts, "reboot/inhibitors.sh", nil)
+	powerOffScript     = shell.Script(scripts, "reboot/power_off.sh", shell.Values{"INHIBITORS": inhibitorFunctions})
 )
 
-// InhibitorsScript prints the programs that block a host's shutdown, a line each.
-var InhibitorsScript = inhibitorFunctions + "inhibitors || true\n"
+var inhibitorsScript = shell.Script(scripts, "reboot/list_inhibitors.sh", shell.Values{"INHIBITORS": inhibitorFunctions})
 
 const (
 	// powerOffDelay lets the run finish its journal, and release the lock.
@@ -39,7 +36,7 @@ func seconds(d time.Duration) string { return strconv.Itoa(int(d.Seconds())) }
 
 // inhibitors names the programs that block a host's shutdown, or returns "".
 func inhibitors(ctx context.Context, h host.Reader) (string, error) {
-	out, err := h.Query(ctx, "sh", "-c", InhibitorsScript, "inhibitors")
+	out, err := h.Query(ctx, "sh", "-c", inhibitorsScript, "inhibitors")
 	return diagnose.Printable(string(out)), err
 }
 
@@ -81,6 +78,6 @@ func (c *wholeCluster) powerOff(ih inventory.Host) phase.Phase {
 func powerOffTimer(delay time.Duration) []string {
 	return []string{
 		"systemd-run", "--quiet", "--collect", "--on-active=" + seconds(delay), "--timer-property=AccuracySec=100ms",
-		"sh", "-c", inhibitorFunctions + powerOffBody, "poweroff", seconds(inhibitorPatience), seconds(lastPodsGrace),
+		"sh", "-c", powerOffScript, "poweroff", seconds(inhibitorPatience), seconds(lastPodsGrace),
 	}
 }

@@ -1,6 +1,7 @@
 # shellcheck shell=sh
 # Ends a host's pods, and powers it off. It follows the functions of inhibitors.sh.
 # Arguments: the seconds to wait for inhibitors, and those that the pods get.
+__INHIBITORS__
 patience=$1 grace=$2
 await_inhibitors "$patience"
 

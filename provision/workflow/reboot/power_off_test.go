@@ -40,7 +40,7 @@ func TestPowerOffEndsTheKubeletFirstAndOutlastsApt(t *testing.T) {
 		if err = errors.Join(err, os.WriteFile(filepath.Join(dir, "asked"), []byte("0\n"), 0o600)); err != nil {
 			t.Fatal(err)
 		}
-		sh := exec.CommandContext(t.Context(), "sh", "-c", inhibitorFunctions+powerOffBody, "test", "3", "30")
+		sh := exec.CommandContext(t.Context(), "sh", "-c", powerOffScript, "test", "3", "30")
 		sh.Dir, sh.Env = dir, []string{"PATH=" + dir, "BLOCKED=" + blocked}
 		if out, err := sh.CombinedOutput(); err != nil || string(out) != want {
 			t.Errorf("blocked %s times: %v\n%s", blocked, err, out)

@@ -14,6 +14,7 @@ import (
 	"github.com/ha-install/ha-install/inventory"
 	"github.com/ha-install/ha-install/provision/base/failure"
 	"github.com/ha-install/ha-install/provision/base/phase"
+	"github.com/ha-install/ha-install/provision/base/shell"
 	"github.com/ha-install/ha-install/provision/check/gate"
 	"github.com/ha-install/ha-install/provision/etcd/quorum"
 	"github.com/ha-install/ha-install/provision/kube"
@@ -204,13 +205,7 @@ func (c *wholeCluster) recordShutdown() phase.Phase {
 	}
 }
 
-// StopScript stops a master's kubelet and components until its next boot.
-//
-//	$1 $2 arguments that identify its etcd and its API server; "" leaves etcd running
-var StopScript = `set -eu
-node= etcd=$1 api=$2 grace=0
-` + controlplane.StopComponentsScript + `trap - EXIT
-`
+var stopScript = shell.Script(scripts, "reboot/stop.sh", shell.Values{"STOP_COMPONENTS": controlplane.StopComponentsScript})
 
 // stop is no Turn, because all masters stop. No API server outlives the first member, so all logs end alike.
 func (c *wholeCluster) stop(name string, ih inventory.Host, member string) phase.Phase {
@@ -221,7 +216,7 @@ func (c *wholeCluster) stop(name string, ih inventory.Host, member string) phase
 	return phase.Phase{
 		Name: name, Host: ih.Name, Explain: explain(phase.ChangeRun, what, "stopped until the next boot"),
 		Do: func(ctx context.Context) error {
-			return kubehost.RunStep(ctx, c.On(ih.Name), name, phase.Sayer(ctx), "sh", "-c", StopScript, "sh", member, layout.APIArgument(ih))
+			return kubehost.RunStep(ctx, c.On(ih.Name), name, phase.Sayer(ctx), "sh", "-c", stopScript, "sh", member, layout.APIArgument(ih))
 		},
 	}
 }

@@ -55,7 +55,7 @@ func TestWhyAHostNeedsAReboot(t *testing.T) {
 				t.Fatal("cannot write", file)
 			}
 		}
-		out, err := exec.CommandContext(t.Context(), "sh", "-c", "uname() { echo "+row.runs+"; }; cat() { echo id; }\n"+StateScript, "sh", root).Output()
+		out, err := exec.CommandContext(t.Context(), "sh", "-c", "uname() { echo "+row.runs+"; }; cat() { echo id; }\n"+stateScript, "sh", root).Output()
 		reason, _, _ := strings.Cut(strings.TrimSpace(strings.TrimPrefix(string(out), "id\n")), " is installed")
 		if err != nil || reason != row.want {
 			t.Errorf("%s with %q: %q, %v", row.runs, row.files, out, err)

@@ -3,21 +3,23 @@ package recovery
 import (
 	"cmp"
 	"context"
-	_ "embed"
+	"embed"
 	"slices"
 	"strconv"
 	"strings"
 
 	"github.com/ha-install/ha-install/inventory"
+	"github.com/ha-install/ha-install/provision/base/shell"
 	"github.com/ha-install/ha-install/provision/machine/layout"
 	"github.com/ha-install/ha-install/provision/remote/host"
 	"github.com/ha-install/ha-install/provision/run/session"
 )
 
-// LastTermScript prints the term of the last entry in a member's log.
-//
-//go:embed last_term.pl
-var LastTermScript string
+//go:embed *.sh *.pl
+var scripts embed.FS
+
+// lastTermScript prints the term of the last entry in a member's log.
+var lastTermScript = shell.Script(scripts, "recovery/last_term.pl", nil)
 
 // findDeposed applies raft's rule to the offline snapshots: the log whose last entry has the later term
 // is the more recent one, however long the other is. A deposed leader has entries that nobody
@@ -31,7 +33,7 @@ func (rc *recovery) findDeposed(ctx context.Context) {
 		return
 	}
 	terms, _ := session.Gather(ctx, rc.Session, survivors, func(ctx context.Context, _ inventory.Host, h host.Host) (uint64, error) {
-		out, err := h.Query(ctx, "perl", "-e", LastTermScript, layout.EtcdMemberDir+"/wal")
+		out, err := h.Query(ctx, "perl", "-e", lastTermScript, layout.EtcdMemberDir+"/wal")
 		term, unread := strconv.ParseUint(strings.TrimSpace(string(out)), 10, 64)
 		return term, cmp.Or(err, unread)
 	})

@@ -132,7 +132,7 @@ func TestLastTermIsThatOfTheLastEntry(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		out, err := exec.Command("perl", "-e", LastTermScript, dir).CombinedOutput()
+		out, err := exec.Command("perl", "-e", lastTermScript, dir).CombinedOutput()
 		if err = errors.Join(err, w.Close()); err != nil || string(out) != test.want {
 			t.Errorf("%s: %q, %v; want %q", test.says, out, err, test.want)
 		}

@@ -1,6 +1,7 @@
 #!/bin/sh
 # Ends the controller manager or the scheduler, which read their kubeconfig only when they start.
 # The kubelet starts a new one. Needs the function "processes".
+__PROCESSES__
 set -eu
 node=$1
 shift

@@ -2,11 +2,12 @@ package renew
 
 import (
 	"context"
-	_ "embed"
+	"embed"
 	"slices"
 
 	"github.com/ha-install/ha-install/inventory"
 	"github.com/ha-install/ha-install/provision/base/phase"
+	"github.com/ha-install/ha-install/provision/base/shell"
 	"github.com/ha-install/ha-install/provision/machine/certs"
 	"github.com/ha-install/ha-install/provision/remote/host"
 	"github.com/ha-install/ha-install/provision/report/status"
@@ -14,11 +15,12 @@ import (
 	"github.com/ha-install/ha-install/templates/kubeadm"
 )
 
-// ReissueScript issues certificates and kubeconfigs that are missing. kubeadm can renew only
+//go:embed *.sh
+var scripts embed.FS
+
+// reissueScript issues certificates and kubeconfigs that are missing. kubeadm can renew only
 // those that it can read.
-//
-//go:embed reissue.sh
-var ReissueScript string
+var reissueScript = shell.Script(scripts, "renew/reissue.sh", nil)
 
 // noteDamage adds a host's damaged files to what it needs. They are as urgent as expired ones.
 // unreadable are the errors of status.ReadCertificates.
@@ -64,7 +66,7 @@ func (r *renewal) reissue(ih inventory.Host) phase.Phase {
 				}
 			}
 			defer r.ForgetClients(ih.Name)
-			return controlplane.RunKubeadmStep(ctx, r.Kit, ih, "reissue", ReissueScript, kubeadm.Init{EtcdExisting: true}, names...)
+			return controlplane.RunKubeadmStep(ctx, r.Kit, ih, "reissue", reissueScript, kubeadm.Init{EtcdExisting: true}, names...)
 		},
 		Explain: phase.Explains(changes...),
 	}

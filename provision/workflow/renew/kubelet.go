@@ -7,6 +7,7 @@ import (
 
 	"github.com/ha-install/ha-install/inventory"
 	"github.com/ha-install/ha-install/provision/base/phase"
+	"github.com/ha-install/ha-install/provision/base/shell"
 	"github.com/ha-install/ha-install/provision/check/gate"
 	"github.com/ha-install/ha-install/provision/machine/certs"
 	"github.com/ha-install/ha-install/provision/machine/kubehost"
@@ -16,17 +17,7 @@ import (
 	"github.com/ha-install/ha-install/provision/step/node"
 )
 
-// RenewKubeletScript installs a kubelet's new client certificate, keeps the old one and restarts the
-// kubelet. $1 is the certificate and key, $2 the kubelet's directory and $3 the timestamp for
-// file names. $4 is "restart", or "try-restart" if a stopped kubelet must stay stopped.
-const RenewKubeletScript = `set -eu
-umask 077
-mkdir -p -- "$2"
-mv -f -- "$1" "$2/kubelet-client-$3.pem"
-ln -sfn -- "$2/kubelet-client-$3.pem" "$2/kubelet-client-current.pem.ha-install"
-mv -fT -- "$2/kubelet-client-current.pem.ha-install" "$2/kubelet-client-current.pem"
-systemctl "$4" kubelet.service
-`
+var renewKubeletScript = shell.Script(scripts, "renew/kubelet.sh", nil)
 
 // stagedKubelet is the upload path of a kubelet's new certificate.
 const stagedKubelet = layout.StateDir + "/kubelet-client.pem"
@@ -71,12 +62,12 @@ func (r *renewal) renewKubelet(ih inventory.Host) phase.Phase {
 	}
 }
 
-// installKubeletCertificate runs RenewKubeletScript with a client certificate and its key.
+// installKubeletCertificate runs renewKubeletScript with a client certificate and its key.
 func installKubeletCertificate(ctx context.Context, h host.Host, pair []byte, restart string) error {
 	if _, err := h.Upload(ctx, host.File{Path: stagedKubelet, Mode: 0o600, Content: pair}); err != nil {
 		return err
 	}
-	argv := []string{"sh", "-c", RenewKubeletScript, "sh", stagedKubelet, certs.KubeletDir, time.Now().UTC().Format("2006-01-02-15-04-05"), restart}
+	argv := []string{"sh", "-c", renewKubeletScript, "sh", stagedKubelet, certs.KubeletDir, time.Now().UTC().Format("2006-01-02-15-04-05"), restart}
 	return kubehost.RunStep(ctx, h, stepKubelet, phase.Sayer(ctx), argv...)
 }
 

@@ -9,6 +9,7 @@ import (
 
 	"github.com/ha-install/ha-install/inventory"
 	"github.com/ha-install/ha-install/provision/base/phase"
+	"github.com/ha-install/ha-install/provision/base/shell"
 	"github.com/ha-install/ha-install/provision/check/gate"
 	"github.com/ha-install/ha-install/provision/etcd"
 	"github.com/ha-install/ha-install/provision/etcd/quorum"
@@ -22,32 +23,18 @@ import (
 	"github.com/ha-install/ha-install/templates/timing"
 )
 
-// How a master's certificates are renewed; the fifth argument of RenewScript.
+// How a master's certificates are renewed; the fifth argument of renewScript.
 const (
 	RenewFiles    = "files" // nothing is restarted
 	renewNow      = "now"   // restart at once: the API server has no clients
 	renewGraceful = "leave" // shut the API server down gracefully
 )
 
-// RenewScript has kubeadm renew certificates with the CA set on disk, which needs no API.
-// It then restarts the four static pods. kubeadm overwrites files in place, so the script
-// checks free space first.
-//
-//	$1 kubeadm's configuration   $2 the node's name
-//	$3 $4 arguments that identify this host's etcd and API server; an empty $3
-//	leaves etcd running
-//	$5 mode   $6... kubeadm's names of the certificates
-var RenewScript = `set -eu
-config=$1 node=$2 etcd=$3 api=$4 how=$5
-shift 5
-` + controlplane.FreeSpaceFunction + `room /etc/kubernetes
-for name; do kubeadm certs renew "$name" --config "$config"; done
-case $how in
-files) exit 0 ;;
-leave) grace=` + timing.Polls(timing.APIServerExit) + ` ;;
-*) grace=0 ;;
-esac
-` + controlplane.StopComponentsScript
+var renewScript = shell.Script(scripts, "renew/renew.sh", shell.Values{
+	"ROOM":                  controlplane.FreeSpaceFunction,
+	"API_SERVER_EXIT_POLLS": timing.Polls(timing.APIServerExit),
+	"STOP_COMPONENTS":       controlplane.StopComponentsScript,
+})
 
 // Names of the steps under which their output is kept on the host.
 const (
@@ -82,7 +69,7 @@ func (r *renewal) renewControlPlane(ctx context.Context, ih inventory.Host, how,
 		return err
 	}
 	args := append([]string{ih.Name, member, layout.APIArgument(ih), how}, due...)
-	err = controlplane.RunKubeadmStep(ctx, r.Kit, ih, stepRenew, RenewScript, kubeadm.Init{EtcdExisting: true}, args...)
+	err = controlplane.RunKubeadmStep(ctx, r.Kit, ih, stepRenew, renewScript, kubeadm.Init{EtcdExisting: true}, args...)
 	if how != RenewFiles {
 		err = controlplane.StartKubeletAfterFailure(ctx, r.On(ih.Name), err)
 	}

@@ -2,7 +2,6 @@ package renew
 
 import (
 	"context"
-	_ "embed"
 	"errors"
 	"fmt"
 	"maps"
@@ -10,6 +9,7 @@ import (
 	"time"
 
 	"github.com/ha-install/ha-install/provision/base/phase"
+	"github.com/ha-install/ha-install/provision/base/shell"
 	"github.com/ha-install/ha-install/provision/check/gate"
 	"github.com/ha-install/ha-install/provision/kube"
 	"github.com/ha-install/ha-install/provision/machine/certs"
@@ -19,11 +19,7 @@ import (
 	"github.com/ha-install/ha-install/provision/run/session"
 )
 
-//go:embed controllers.sh
-var controllersScript string
-
-// RestartControllersScript restarts the controllers that its arguments name, after the Node's name.
-var RestartControllersScript = kubehost.ProcessFunction + controllersScript
+var restartControllersScript = shell.Script(scripts, "renew/controllers.sh", shell.Values{"PROCESSES": kubehost.ProcessFunction})
 
 const (
 	// gateBudget bounds one look at a gate. The next run of the timer looks again.
@@ -102,7 +98,7 @@ func (r *ownRenewal) renew(p ownPlan) phase.Phase {
 				err = installKubeletCertificate(ctx, h, p.kubelet, "try-restart")
 			}
 			if err == nil && len(p.restarts) > 0 {
-				argv := append([]string{"sh", "-c", RestartControllersScript, "sh", r.self.Name}, p.restarts...)
+				argv := append([]string{"sh", "-c", restartControllersScript, "sh", r.self.Name}, p.restarts...)
 				err = kubehost.RunStep(ctx, h, "controllers-restart", phase.Sayer(ctx), argv...)
 			}
 			return err

@@ -3,6 +3,7 @@ package upgrade
 import (
 	"cmp"
 	"context"
+	"embed"
 	"errors"
 	"strings"
 
@@ -11,6 +12,7 @@ import (
 	"sigs.k8s.io/yaml"
 
 	"github.com/ha-install/ha-install/provision/base/phase"
+	"github.com/ha-install/ha-install/provision/base/shell"
 	"github.com/ha-install/ha-install/provision/check/gate"
 	"github.com/ha-install/ha-install/provision/kube"
 	"github.com/ha-install/ha-install/provision/run/session"
@@ -19,21 +21,18 @@ import (
 	"github.com/ha-install/ha-install/templates/kubeadm"
 )
 
-// UploadConfigScript uploads the cluster's ConfigMaps and the RBAC rules for joining nodes, as
-// `kubeadm upgrade` would. kubeadm-config comes last, because it marks the step as done.
-// A later phase deletes the token that this creates.
-const UploadConfigScript = `set -eu
-` + controlplane.SaveDocumentsFunction + `kubeadm init phase upload-config kubelet --config "$1"
-kubeadm init phase bootstrap-token --config "$1" --skip-token-print
-kubeadm init phase upload-config kubeadm --config "$1"
-keep "$1" ` + appliedConfigFile + `
-`
+//go:embed *.sh
+var scripts embed.FS
 
-// AddonScript upgrades one of kubeadm's addons to match the installed kubeadm.
-const AddonScript = `set -eu
-` + controlplane.SaveDocumentsFunction + `kubeadm init phase addon "$2" --config "$1"
-keep "$1" ` + appliedConfigDir + `/"$2".yaml
-`
+var uploadConfigScript = shell.Script(scripts, "upgrade/upload_config.sh", shell.Values{
+	"KEEP":                controlplane.SaveDocumentsFunction,
+	"APPLIED_CONFIG_FILE": appliedConfigFile,
+})
+
+var addonScript = shell.Script(scripts, "upgrade/addon.sh", shell.Values{
+	"KEEP":               controlplane.SaveDocumentsFunction,
+	"APPLIED_CONFIG_DIR": appliedConfigDir,
+})
 
 const (
 	stepConfig = "cluster-config"
@@ -56,7 +55,7 @@ func (u *clusterUpgrade) uploadConfig() phase.Phase {
 			pending, err := u.pendingFields(ctx, node.KubeletConfigMap)
 			return len(pending) == 0, err
 		},
-		Do: func(ctx context.Context) error { return u.runOnFirstMaster(ctx, stepConfig, UploadConfigScript) },
+		Do: func(ctx context.Context) error { return u.runOnFirstMaster(ctx, stepConfig, uploadConfigScript) },
 		Explain: func(ctx context.Context) ([]phase.Change, error) {
 			running, wanted, err := u.clusterConfigs(ctx)
 			if err != nil {
@@ -118,7 +117,7 @@ func (u *clusterUpgrade) upgradeAddon(ctx context.Context, client *kube.Client, 
 	if err != nil {
 		return err
 	}
-	if err := u.runOnFirstMaster(ctx, stepAddon, AddonScript, name); err != nil || name != kube.KubeProxy {
+	if err := u.runOnFirstMaster(ctx, stepAddon, addonScript, name); err != nil || name != kube.KubeProxy {
 		return err
 	}
 	is, err := client.Addon(ctx, name)

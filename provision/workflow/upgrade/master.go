@@ -9,6 +9,7 @@ import (
 
 	"github.com/ha-install/ha-install/inventory"
 	"github.com/ha-install/ha-install/provision/base/phase"
+	"github.com/ha-install/ha-install/provision/base/shell"
 	"github.com/ha-install/ha-install/provision/check/gate"
 	"github.com/ha-install/ha-install/provision/etcd"
 	"github.com/ha-install/ha-install/provision/etcd/quorum"
@@ -33,49 +34,18 @@ import (
 //
 // For a new minor, compare what the two write. 1.36 added the binding kubeadm:apiserver-kubelet-client.
 
-// UpgradeMasterScript replaces everything that a master runs. It checks free space first:
-// kubeadm overwrites certificates and manifests in place, and a full disk leaves them
-// empty. Nothing stops until the new certificates and binaries are ready. The API server
-// certificate is reissued, because a renewal keeps the old names. From then on a marker
-// file shows that the upgrade is in progress. A killed script can leave a disk that
-// looks untouched or finished, with a kubelet that nothing restarts.
-//
-//	$1 kubeadm's configuration   $2 the staging directory
-//	$3 the node's name           $4 $5 arguments that identify this host's etcd and API server
-//	$6 "restart" to restart the container runtime   $7 the mode for unpin
-var UpgradeMasterScript = `set -eu
-kubeadm=kubeadm
-for f in "$2"/usr/local/bin/kubeadm "$2"/usr/bin/kubeadm; do
-	if [ -x "$f" ]; then kubeadm=$f; fi
-done
-` + controlplane.SaveDocumentsFunction + unpinFunction + stagedFunctions + `named=/run/ha-install-names
-rm -rf -- "$named"
-mkdir -m 0700 -- "$named"
-trap 'forget "$2"; rm -rf -- "$named"' EXIT
-beside "$2"
-` + controlplane.FreeSpaceFunction + `room /etc/kubernetes
-room /var/lib/kubelet
-"$kubeadm" certs renew all --config "$1"
-cp -- ` + kubehost.PKIDir + `/ca.crt ` + kubehost.PKIDir + `/ca.key "$named"
-sed "s|^certificatesDir: .*|certificatesDir: $named|" "$1" >"$named/config.yaml"
-"$kubeadm" init phase certs apiserver --config "$named/config.yaml"
-` + markUpgradeScript + `for f in apiserver.crt apiserver.key; do
-	cp -- "$named/$f" ` + kubehost.PKIDir + `/$f.ha-install
-	sync -- ` + kubehost.PKIDir + `/$f.ha-install
-done
-for f in apiserver.crt apiserver.key; do mv -f -- ` + kubehost.PKIDir + `/$f.ha-install ` + kubehost.PKIDir + `/$f; done
-rm -rf -- "$named"
-node=$3 etcd=$4 api=$5 grace=` + timing.Polls(timing.APIServerExit) + `
-` + controlplane.StopComponentsScript + `settle "$2"
-systemctl daemon-reload
-if [ "$6" = restart ]; then systemctl restart containerd.service; fi
-unpin "$1" "$7"
-kubeadm init phase etcd local --config "$1"
-kubeadm init phase control-plane all --config "$1"
-kubeadm init phase kubelet-start --config "$1"
-keep "$1" ` + layout.SettingsFile + `
-rm -f -- ` + layout.UpgradeMarkerFile + `
-`
+var upgradeMasterScript = shell.Script(scripts, "upgrade/master.sh", shell.Values{
+	"KEEP":                  controlplane.SaveDocumentsFunction,
+	"UNPIN":                 unpinFunction,
+	"STAGED":                stagedFunctions,
+	"ROOM":                  controlplane.FreeSpaceFunction,
+	"PKI_DIR":               kubehost.PKIDir,
+	"MARK":                  markUpgradeScript,
+	"API_SERVER_EXIT_POLLS": timing.Polls(timing.APIServerExit),
+	"STOP_COMPONENTS":       controlplane.StopComponentsScript,
+	"SETTINGS_FILE":         layout.SettingsFile,
+	"UPGRADE_MARKER_FILE":   layout.UpgradeMarkerFile,
+})
 
 // stepUpgrade names the step; the host keeps its output under this name.
 const stepUpgrade = "column-upgrade"
@@ -148,7 +118,7 @@ func (u *clusterUpgrade) replaceComponents(ctx context.Context, ih inventory.Hos
 	if err != nil {
 		return err
 	}
-	return controlplane.RunKubeadmStep(ctx, u.Kit, ih, stepUpgrade, UpgradeMasterScript, kubeadm.Init{EtcdExisting: true},
+	return controlplane.RunKubeadmStep(ctx, u.Kit, ih, stepUpgrade, upgradeMasterScript, kubeadm.Init{EtcdExisting: true},
 		u.stageDir(), ih.Name, layout.EtcdArgument(ih), layout.APIArgument(ih), runtime, u.unpinMode(ih))
 }
 

@@ -10,6 +10,7 @@ import (
 	"github.com/ha-install/ha-install/inventory"
 	"github.com/ha-install/ha-install/provision/base/failure"
 	"github.com/ha-install/ha-install/provision/base/phase"
+	"github.com/ha-install/ha-install/provision/base/shell"
 	"github.com/ha-install/ha-install/provision/kube"
 	"github.com/ha-install/ha-install/provision/machine/hostfiles"
 	"github.com/ha-install/ha-install/provision/machine/kubehost"
@@ -19,32 +20,8 @@ import (
 	"github.com/ha-install/ha-install/templates"
 )
 
-// stagedFunctions defines shell functions that take the staging directory. beside links
-// each file next to its destination, settle renames it into place, and forget removes
-// leftovers. Across file systems, beside copies and syncs file by file. Otherwise the
-// renames would flush everything at once and stall other writers such as etcd: 8 s for
-// 240 MB at 30 MB/s.
-const stagedFunctions = `waiting() {
-	[ ! -d "$1" ] || (cd "$1" && find . -type f) | while read -r f; do
-		[ "$1/$f" -ef "/$f" ] || printf '%s\n' "$f"
-	done
-}
-beside() {
-	waiting "$1" | while read -r f; do
-		ln -f -- "$1/$f" "/$f.ha-install" 2>/dev/null && continue
-		cp -p -- "$1/$f" "/$f.ha-install"
-		sync -- "/$f.ha-install"
-	done
-}
-settle() { waiting "$1" | while read -r f; do mv -f -- "/$f.ha-install" "/$f"; done; }
-forget() { waiting "$1" | while read -r f; do rm -f -- "/$f.ha-install"; done; }
-`
-
-// markUpgradeScript creates the marker file of an upgrade in progress.
-const markUpgradeScript = `mkdir -p -m 0700 -- "$(dirname ` + layout.UpgradeMarkerFile + `)"
-: > ` + layout.UpgradeMarkerFile + `
-sync -- ` + layout.UpgradeMarkerFile + `
-`
+var stagedFunctions = shell.Script(scripts, "upgrade/staged.sh", nil)
+var markUpgradeScript = shell.Script(scripts, "upgrade/mark.sh", shell.Values{"UPGRADE_MARKER_FILE": layout.UpgradeMarkerFile})
 
 // runtimeBinaries require a containerd restart when they change.
 var runtimeBinaries = []string{"containerd", "containerd-shim-runc-v2", "runc"}

@@ -14,6 +14,7 @@ import (
 	"github.com/ha-install/ha-install/inventory"
 	"github.com/ha-install/ha-install/provision/base/failure"
 	"github.com/ha-install/ha-install/provision/base/phase"
+	"github.com/ha-install/ha-install/provision/base/shell"
 	"github.com/ha-install/ha-install/provision/check/drift"
 	"github.com/ha-install/ha-install/provision/kube"
 	"github.com/ha-install/ha-install/provision/machine/kubehost"
@@ -56,19 +57,7 @@ func (u *clusterUpgrade) unpinMode(ih inventory.Host) string {
 	return "others"
 }
 
-// unpinFunction defines the shell function unpin CONFIGURATION MODE, for a stopped
-// kubelet. Mode "all" moves all checkpoints aside; "others" moves those whose policy
-// differs from the configuration's.
-const unpinFunction = `unpin() {
-	for of in cpu:none memory:None; do
-		manager=${of%:*}
-		noted=/var/lib/kubelet/${manager}_manager_state
-		[ -e "$noted" ] || continue
-		policy=$(sed -n "s/^${manager}ManagerPolicy: *//p" "$1")
-		[ "$2" = others ] && grep -q "\"policyName\":\"${policy:-${of#*:}}\"" "$noted" || mv -f -- "$noted" "$noted.ha-install-old"
-	done
-}
-`
+var unpinFunction = shell.Script(scripts, "upgrade/unpin.sh", nil)
 
 // pendingSettings returns the inventory settings that a node at the target version still
 // lacks: for its kubelet and, on a master, its static pods.

@@ -6,6 +6,7 @@ import (
 
 	"github.com/ha-install/ha-install/inventory"
 	"github.com/ha-install/ha-install/provision/base/phase"
+	"github.com/ha-install/ha-install/provision/base/shell"
 	"github.com/ha-install/ha-install/provision/check/gate"
 	"github.com/ha-install/ha-install/provision/machine/kubehost"
 	"github.com/ha-install/ha-install/provision/machine/kubeletflags"
@@ -15,39 +16,14 @@ import (
 	"github.com/ha-install/ha-install/templates/timing"
 )
 
-// UpgradeWorkerScript upgrades a worker under the same marker file as a master. kubeadm updates
-// the configuration; the script deletes kubeadm's redundant backup, replaces the
-// binaries and restarts the kubelet. If kubeadm fails, everything is rolled back: a
-// marker on an unchanged worker must not block replacing a dead master. Arguments: the
-// staging directory, "restart" to restart the container runtime, preflight errors to
-// ignore, and the mode for unpin.
-const UpgradeWorkerScript = `set -eu
-` + unpinFunction + `kubeadm=kubeadm
-for f in "$1"/usr/local/bin/kubeadm "$1"/usr/bin/kubeadm; do
-	if [ -x "$f" ]; then kubeadm=$f; fi
-done
-` + stagedFunctions + `trap 'forget "$1"' EXIT
-beside "$1"
-` + controlplane.FreeSpaceFunction + `room /var/lib/kubelet
-[ ! -e ` + layout.UpgradeMarkerFile + ` ] || begun=yes
-cp -p -- ` + kubehost.KubeletConfig + ` ` + kubehost.KubeletConfig + `.ha-install
-` + markUpgradeScript + `"$kubeadm" upgrade node --ignore-preflight-errors "$3" || {
-	mv -f -- ` + kubehost.KubeletConfig + `.ha-install ` + kubehost.KubeletConfig + `
-	[ -n "${begun-}" ] || rm -f -- ` + layout.UpgradeMarkerFile + `
-	exit 1
-}
-rm -f -- ` + kubehost.KubeletConfig + `.ha-install
-rm -rf -- /etc/kubernetes/tmp/kubeadm-kubelet-config*
-rmdir --ignore-fail-on-non-empty -- /etc/kubernetes/tmp || true
-trap 'systemctl start kubelet.service' EXIT
-systemctl stop kubelet.service
-unpin ` + kubehost.KubeletConfig + ` "$4"
-settle "$1"
-systemctl daemon-reload
-if [ "$2" = restart ]; then systemctl restart containerd.service; fi
-systemctl start kubelet.service
-rm -f -- ` + layout.UpgradeMarkerFile + `
-`
+var upgradeWorkerScript = shell.Script(scripts, "upgrade/worker.sh", shell.Values{
+	"UNPIN":               unpinFunction,
+	"STAGED":              stagedFunctions,
+	"ROOM":                controlplane.FreeSpaceFunction,
+	"UPGRADE_MARKER_FILE": layout.UpgradeMarkerFile,
+	"KUBELET_CONFIG":      kubehost.KubeletConfig,
+	"MARK":                markUpgradeScript,
+})
 
 const stepWorker = "worker-upgrade"
 
@@ -113,7 +89,7 @@ func (u *clusterUpgrade) runWorkerScript(ctx context.Context, ih inventory.Host,
 		}
 	}
 	run := func() error {
-		return kubehost.RunStep(ctx, h, stepWorker, phase.Sayer(ctx), "sh", "-c", UpgradeWorkerScript, "sh", u.stageDir(), runtime,
+		return kubehost.RunStep(ctx, h, stepWorker, phase.Sayer(ctx), "sh", "-c", upgradeWorkerScript, "sh", u.stageDir(), runtime,
 			strings.Join(u.Cluster.Spec.Preflight.IgnoreErrors, ","), u.unpinMode(ih))
 	}
 	if len(u.nodes[ih.Name].ownFields) == 0 {

@@ -9,9 +9,8 @@ import (
 	"strings"
 	"time"
 
-	"github.com/ha-install/ha-install/provision/machine/hostfiles"
+	"github.com/ha-install/ha-install/provision/base/shell"
 	"github.com/ha-install/ha-install/provision/remote/host"
-	"github.com/ha-install/ha-install/provision/step/node"
 	"github.com/ha-install/ha-install/templates"
 )
 
@@ -58,14 +57,14 @@ func files() []Claim {
 			return fmt.Sprint(strings.HasPrefix(to, scratch+"/away.ha-install-"), " ", seen(err), " ", s.read(ctx, scratch+"/away/f"), " ", s.read(ctx, to+"/f"))
 		}, "true done not there dear"},
 		{"a copy leaves its original, and is never overwritten", nil, func(ctx context.Context, s *Scene) string {
-			keep := []string{"sh", "-c", hostfiles.CopyScript, "sh", scratch + "/original", scratch + "/copies/one"}
+			keep := []string{"sh", "-c", shell.Text("hostfiles/copy.sh"), "sh", scratch + "/original", scratch + "/copies/one"}
 			s.put(ctx, scratch+"/original", 0o644, "first")
 			first := s.run(ctx, keep...) + " " + s.read(ctx, scratch+"/original")
 			s.put(ctx, scratch+"/original", 0o644, "second")
 			return first + ", " + s.run(ctx, keep...) + " " + s.read(ctx, scratch+"/copies/one")
 		}, "done first, done first"},
 		{"packages that are not installed have shipped no configuration", nil, func(ctx context.Context, s *Scene) string {
-			out, end := s.query(ctx, "sh", "-c", hostfiles.PackagedScript)
+			out, end := s.query(ctx, "sh", "-c", shell.Text("hostfiles/packaged.sh"))
 			return fmt.Sprint(strings.Contains(out, templates.HAProxyConfigPath), " ", end)
 		}, "false done"},
 		{"our files and an earlier pod network's are found", nil, func(ctx context.Context, s *Scene) string {
@@ -73,8 +72,8 @@ func files() []Claim {
 			s.put(ctx, old, 0o644, "{}")
 			s.put(ctx, ours, 0o644, templates.Header+".\n")
 			defer s.run(ctx, "rm", "-f", old, ours)
-			found, _ := s.query(ctx, "sh", "-c", hostfiles.OursScript, "sh", "/etc/cni/net.d/*", "/etc/none/*")
-			left, _ := s.query(ctx, "sh", "-c", node.LeftoversScript)
+			found, _ := s.query(ctx, "sh", "-c", shell.Text("hostfiles/ours.sh"), "sh", "/etc/cni/net.d/*", "/etc/none/*")
+			left, _ := s.query(ctx, "sh", "-c", shell.Text("node/leftovers.sh"))
 			return strings.Join(strings.Fields(found+" "+left), " ")
 		}, "/etc/cni/net.d/ours /etc/cni/net.d/05-old.conflist"},
 		{"what is not there is not moved aside", []string{"move aside"}, func(ctx context.Context, s *Scene) string {

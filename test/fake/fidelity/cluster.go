@@ -16,11 +16,11 @@ import (
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
+	"github.com/ha-install/ha-install/provision/base/shell"
 	"github.com/ha-install/ha-install/provision/etcd"
 	"github.com/ha-install/ha-install/provision/kube"
 	"github.com/ha-install/ha-install/provision/machine/system"
 	"github.com/ha-install/ha-install/provision/remote/host"
-	"github.com/ha-install/ha-install/provision/report/status"
 	"github.com/ha-install/ha-install/templates"
 )
 
@@ -45,8 +45,8 @@ func nodes() []Claim {
 			return fmt.Sprint(unitStates(units), " ", seen(err), " ", s.ends(ctx, []string{"systemctl", "enable", "kubelet.service"}))
 		}, "[[true false false] [true true false]] done done"},
 		{"a node has its software, and forwards", []string{"sh ... ha-install-software", "sh ... ha-install-kernel"}, func(ctx context.Context, s *Scene) string {
-			software, first := s.query(ctx, "sh", "-c", status.SoftwareScript, "software", "yes", "kubelet", "/usr/local/bin/kubeadm", "nothing")
-			kernel, second := s.query(ctx, "sh", "-c", status.KernelScript, "kernel", "net/ipv4/ip_forward")
+			software, first := s.query(ctx, "sh", "-c", shell.Text("declared/software.sh"), "software", "yes", "kubelet", "/usr/local/bin/kubeadm", "nothing")
+			kernel, second := s.query(ctx, "sh", "-c", shell.Text("declared/kernel.sh"), "kernel", "net/ipv4/ip_forward")
 			used, stored, _ := strings.Cut(software, "--\n")
 			return fmt.Sprint(strings.HasPrefix(used, "lacks nothing\n"), strings.Contains(used, " registry.k8s.io/pause:"), strings.Contains(stored, "registry.k8s.io/pause:"),
 				strings.HasPrefix(kernel, templates.SysctlPath+":net.ipv4.ip_forward = 1"), " ", first, " ", second)

@@ -6,7 +6,7 @@ import (
 	"regexp"
 	"strings"
 
-	"github.com/ha-install/ha-install/provision/workflow/apply"
+	"github.com/ha-install/ha-install/provision/base/shell"
 )
 
 var (
@@ -19,9 +19,9 @@ func podStateIsFound() Claim {
 	calls := []string{"sh ... ha-install-pod-state", "sh ... ha-install-free-addresses", "sh ... ha-install-reserve-addresses"}
 	return Claim{"a node has what its pods need, also after the repairs of its addresses", calls, func(ctx context.Context, s *Scene) string {
 		const leases = "/var/lib/cni/networks/cbr0"
-		repairs := s.ends(ctx, []string{"sh", "-c", apply.FreeAddressesScript, "ha-install-free-addresses", leases, "10.244.255.9"},
-			[]string{"sh", "-c", apply.ReserveAddressesScript, "ha-install-reserve-addresses", leases})
-		out, end := s.query(ctx, "sh", "-c", apply.PodStateScript, "ha-install-pod-state", "flannel", "4")
+		repairs := s.ends(ctx, []string{"sh", "-c", shell.Text("decay/free.sh"), "ha-install-free-addresses", leases, "10.244.255.9"},
+			[]string{"sh", "-c", shell.Text("decay/reserve.sh"), "ha-install-reserve-addresses", leases})
+		out, end := s.query(ctx, "sh", "-c", shell.Text("declared/live.sh"), "ha-install-pod-state", "flannel", "4")
 		dns := dnsSandbox.FindStringSubmatch(out)
 		held := dns != nil && strings.Contains(out, "\nheld "+dns[1]+"\n")
 		return fmt.Sprint(repairs, "; ", strings.Join(podState.FindAllString(out, -1), ", "), held, len(podRoute.FindAllString(out, -1)), " ", end)

@@ -13,7 +13,7 @@ import (
 
 // Scripts for the claims about a master's etcd. The first argument identifies etcd's process;
 // for PutBack it is the data directory.
-const (
+var (
 	EtcdStand = kubehost.ProcessFunction + kubehost.HoldsFunction + `stand='none runs'
 for p in $(processes etcd "$1"); do
 	if holds "$p"; then stand='runs with what is there'; else stand='runs with other data'; fi

@@ -8,19 +8,19 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/ha-install/ha-install/provision/base/shell"
 	"github.com/ha-install/ha-install/provision/machine/hostfacts"
 	"github.com/ha-install/ha-install/provision/machine/layout"
 	"github.com/ha-install/ha-install/provision/machine/system"
 	"github.com/ha-install/ha-install/provision/remote/host"
-	"github.com/ha-install/ha-install/provision/report/status"
-	"github.com/ha-install/ha-install/provision/workflow/reboot"
+	_ "github.com/ha-install/ha-install/provision/workflow/reboot" // for its scripts
 )
 
 var componentState = regexp.MustCompile(`(?m)^(component|installed|alive|LoadState|ActiveState)=.*`)
 
 func logsAreFound() Claim {
 	return Claim{"a running static pod is found by its log, and a unit that is not installed says so", nil, func(ctx context.Context, s *Scene) string {
-		out, end := s.query(ctx, "sh", "-c", status.LastWordsScript, "sh", "pod=etcd", "pod=kube-scheduler", "pod=none", "unit=kubelet", "unit=keepalived")
+		out, end := s.query(ctx, "sh", "-c", shell.Text("diagnose/last_words.sh"), "sh", "pod=etcd", "pod=kube-scheduler", "pod=none", "unit=kubelet", "unit=keepalived")
 		return strings.Join(append(componentState.FindAllString(out, -1), end), " ")
 	}, "component=etcd installed=yes alive=yes component=kube-scheduler installed=yes alive=yes component=none " +
 		"component=kubelet LoadState=loaded ActiveState=active component=keepalived LoadState=not-found ActiveState=inactive done"}
@@ -34,7 +34,7 @@ func dataDirectoriesAreFound() Claim {
 		if _, err := s.Host.Upload(ctx, host.File{Path: moved, Mode: 0o600, Content: []byte("old")}); err != nil {
 			return seen(err)
 		}
-		out, end := s.query(ctx, "sh", "-c", status.NodeProbeScript, "sh", layout.EtcdManifest, "/var/lib/etcd")
+		out, end := s.query(ctx, "sh", "-c", shell.Text("read/node_probe.sh"), "sh", layout.EtcdManifest, "/var/lib/etcd")
 		var all []string
 		for _, m := range nodeState.FindAllStringSubmatch(out, -1) {
 			all = append(all, m[1]+m[2]+m[3])
@@ -48,7 +48,7 @@ var clockLines = regexp.MustCompile(`(?m)^(clock_begin|clock_end|memory|journal)
 
 func aHostTellsItsTimes() Claim {
 	return Claim{"a master tells its clock, its memory and its operations", []string{"date"}, func(ctx context.Context, s *Scene) string {
-		first, began := s.query(ctx, "sh", "-c", status.HostProbeScript, "sh", "journals="+host.JournalDir)
+		first, began := s.query(ctx, "sh", "-c", shell.Text("read/host_probe.sh"), "sh", "journals="+host.JournalDir)
 		last, ended := s.query(ctx, "date", "+clock_end=%s.%N")
 		var keys []string
 		for _, m := range clockLines.FindAllStringSubmatch(first+"\n"+last, -1) {
@@ -60,7 +60,7 @@ func aHostTellsItsTimes() Claim {
 
 func nothingStandsInTheWayOfABoot() Claim {
 	return Claim{"no program blocks a shutdown, and only swap in fstab would spoil the next boot", nil, func(ctx context.Context, s *Scene) string {
-		blocking, end := s.query(ctx, "sh", "-c", reboot.InhibitorsScript, "sh")
+		blocking, end := s.query(ctx, "sh", "-c", shell.Text("reboot/list_inhibitors.sh"), "sh")
 		before, err := hostfacts.ReadNextBoot(ctx, s.Host, "", false)
 		fstab, _ := s.Host.ReadFile(ctx, "/etc/fstab") // a simulated host has none
 		_, added := s.Host.Upload(ctx, host.File{Path: "/etc/fstab", Mode: 0o644, Content: append(slices.Clone(fstab), "\n/swap.img none swap sw 0 0\n"...)})

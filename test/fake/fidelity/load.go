@@ -5,7 +5,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/ha-install/ha-install/provision/check/gate"
+	"github.com/ha-install/ha-install/provision/base/shell"
 	"github.com/ha-install/ha-install/provision/machine/layout"
 	"github.com/ha-install/ha-install/provision/run/session"
 )
@@ -14,7 +14,7 @@ import (
 func loads() Claim {
 	return Claim{"etcd and the API server each have memory, mapped pages and reads; etcd has its database open", nil, func(ctx context.Context, s *Scene) string {
 		ih, _ := s.Cluster.HostByName(s.Host.Name())
-		out, end := s.query(ctx, "sh", "-c", gate.LoadScript, "sh", layout.EtcdArgument(ih), layout.APIArgument(ih))
+		out, end := s.query(ctx, "sh", "-c", shell.Text("gate/load.sh"), "sh", layout.EtcdArgument(ih), layout.APIArgument(ih))
 		var all []string
 		for line := range strings.Lines(out) {
 			if f := strings.Fields(line); f[2] != "0" || f[1] == "read" { // the page cache may have had everything

@@ -4,6 +4,7 @@ import (
 	"context"
 	"strings"
 
+	"github.com/ha-install/ha-install/provision/kube/netplugin"
 	"github.com/ha-install/ha-install/provision/machine/kubehost"
 	"github.com/ha-install/ha-install/provision/step/podnetwork"
 )
@@ -29,10 +30,10 @@ func podNetworkEnds() Claim {
 }
 
 func pluginsEnd() Claim {
-	c, look := podnetwork.HostCommands("10.244.0.0/16"), []string{"sh", "-c", SeeBridge}
-	calls := []string{"sh ... " + c.RemoveFlannel[3], "sh ... " + c.RemoveCilium[3], "sh ... " + c.CiliumAddresses[3]}
+	look := []string{"sh", "-c", SeeBridge}
+	calls := []string{"sh ... " + netplugin.Flannel{}.RemoveCommand()[3], "sh ... " + netplugin.Cilium{}.RemoveCommand()[3], "sh ... " + netplugin.Cilium{}.AddressesCommand("10.244.0.0/16")[3]}
 	return Claim{"one plugin is removed, and leaves the other", calls, func(ctx context.Context, s *Scene) string {
-		return strings.Join([]string{s.ends(ctx, []string{"sh", "-c", MakeBridge}, c.RemoveCilium), s.answers(ctx, c.CiliumAddresses, look),
-			s.ends(ctx, c.RemoveFlannel, c.RemoveFlannel), s.answers(ctx, look)}, "; ")
+		return strings.Join([]string{s.ends(ctx, []string{"sh", "-c", MakeBridge}, netplugin.Cilium{}.RemoveCommand()), s.answers(ctx, netplugin.Cilium{}.AddressesCommand("10.244.0.0/16"), look),
+			s.ends(ctx, netplugin.Flannel{}.RemoveCommand(), netplugin.Flannel{}.RemoveCommand()), s.answers(ctx, look)}, "; ")
 	}, "done, done; , there; done, done; gone"}
 }

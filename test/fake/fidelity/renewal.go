@@ -6,10 +6,10 @@ import (
 	"strings"
 	"time"
 
+	"github.com/ha-install/ha-install/provision/base/shell"
 	"github.com/ha-install/ha-install/provision/machine/certs"
 	"github.com/ha-install/ha-install/provision/machine/kubehost"
 	"github.com/ha-install/ha-install/provision/report/status"
-	"github.com/ha-install/ha-install/provision/workflow/renew"
 )
 
 // Renewal returns the claims about a master that renews its own certificates. They restart its controllers.
@@ -34,7 +34,7 @@ func Renewal() []Claim {
 		}
 		all := unread()
 		for _, component := range []string{certs.Scheduler, certs.ControllerManager} {
-			err := kubehost.RunStep(ctx, s.Host, "fidelity-controllers", nil, "sh", "-c", renew.RestartControllersScript, "sh", ih.Name, component)
+			err := kubehost.RunStep(ctx, s.Host, "fidelity-controllers", nil, "sh", "-c", shell.Text("renew/controllers.sh"), "sh", ih.Name, component)
 			all = append(append(all, seen(err)), unread()...)
 		}
 		return strings.Join(all, " ")

@@ -8,9 +8,9 @@ import (
 	"strings"
 	"time"
 
+	"github.com/ha-install/ha-install/provision/base/shell"
 	"github.com/ha-install/ha-install/provision/machine/firewall"
 	"github.com/ha-install/ha-install/provision/remote/host"
-	"github.com/ha-install/ha-install/provision/step/node"
 )
 
 func sharing() []Claim {
@@ -33,10 +33,10 @@ func passToItself(ctx context.Context, s *Scene) string {
 		return strings.TrimPrefix(seen(err), "exit ")
 	}
 	offer := func(path string) string {
-		return bash(h, node.OfferScript, dir, "ha-install.share.service", host.LockDir+"/lock", scratch+"/rule", address, port, node.ServerScript, sum, path)
+		return bash(h, shell.Text("spread/offer.sh"), dir, "ha-install.share.service", host.LockDir+"/lock", scratch+"/rule", address, port, shell.Text("spread/server.sh"), sum, path)
 	}
 	fetch := func(on host.Host, name, sum string) string {
-		return bash(on, node.FetchScript, address, port, "4", "20", "0", scratch+"/"+name, sum, "4", "644")
+		return bash(on, shell.Text("spread/fetch.sh"), address, port, "4", "20", "0", scratch+"/"+name, sum, "4", "644")
 	}
 	held.put(ctx, original, 0o644, "text")
 	all := fmt.Sprintf("offer %s, fetch %s %s, unoffered %s", offer(original), fetch(h, "fetched", sum), s.read(ctx, scratch+"/fetched"), fetch(h, "other", strings.Repeat("0", 64)))

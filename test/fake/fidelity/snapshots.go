@@ -11,9 +11,8 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/ha-install/ha-install/provision/backup/schedule"
+	"github.com/ha-install/ha-install/provision/base/shell"
 	"github.com/ha-install/ha-install/provision/remote/host"
-	"github.com/ha-install/ha-install/provision/step/snapshot"
 )
 
 func snapshotFiles() Claim {
@@ -29,7 +28,7 @@ func saveAndReceive(ctx context.Context, s *Scene) string {
 	const store, name, file = scratch + "/store", "2026-01-02T03-04-05Z", scratch + "/received.db"
 	const draft = store + "/." + name + ".part"
 	do := func(in io.Reader, out io.Writer, args ...string) ([]byte, error) {
-		return s.Host.Run(ctx, host.Command{Argv: append([]string{"bash", "-c", snapshot.FileScript, args[0]}, args...), Stdin: in, Stdout: out})
+		return s.Host.Run(ctx, host.Command{Argv: append([]string{"bash", "-c", shell.Text("ferry/ferry.sh"), args[0]}, args...), Stdin: in, Stdout: out})
 	}
 	ends := func(args ...string) string {
 		_, err := do(nil, nil, args...)
@@ -52,23 +51,23 @@ func saveAndReceive(ctx context.Context, s *Scene) string {
 		_, _ = do(&packed, io.Discard, "receive", file, strconv.Itoa(offset), "gzip") // the next call shows what has arrived
 	}
 	listed := func() bool {
-		return strings.Contains(ask(snapshot.SurveyScript, "snapshot-survey", scratch+"/restore", store), "path "+store+"/")
+		return strings.Contains(ask(shell.Text("ferry/survey.sh"), "snapshot-survey", scratch+"/restore", store), "path "+store+"/")
 	}
 
 	size := firstWord("save", "https://127.0.0.1:2379", "/etc/kubernetes/pki/etcd", draft+"/snapshot.db", "0")
 	found := map[string]string{}
-	for line := range strings.Lines(ask(snapshot.InspectScript, "snapshot-inspect", draft+"/snapshot.db", "summary")) {
+	for line := range strings.Lines(ask(shell.Text("ferry/inspect.sh"), "snapshot-inspect", draft+"/snapshot.db", "summary")) {
 		key, value, _ := strings.Cut(strings.TrimSpace(line), " ")
 		found[key] = value
 	}
 	whole := found["database"] == found["trailer"] && found["revision"] != "" && found["member"] != ""
 	all := fmt.Sprintf("saved %t, whole %t", size == found["size"], whole)
-	all += fmt.Sprintf(", keys listed %t", listsKeys(ask(snapshot.InspectScript, "snapshot-inspect", draft+"/snapshot.db", "revisions")))
+	all += fmt.Sprintf(", keys listed %t", listsKeys(ask(shell.Text("ferry/inspect.sh"), "snapshot-inspect", draft+"/snapshot.db", "revisions")))
 	all += fmt.Sprintf(", draft %t, committed %s", listed(), ends("commit", draft, store+"/"+name))
-	held := ask(schedule.HoldingsScript, "ha-install-holdings", store)
+	held := ask(shell.Text("schedule/holdings.sh"), "ha-install-holdings", store)
 	all += fmt.Sprintf(", held %t", strings.Contains(held, "file "+size+" "+name+"/snapshot.db\n"))
 	_, err := do(nil, io.Discard, "send", store+"/"+name+"/snapshot.db", "4096")
-	idle, _, _ := strings.Cut(ask(snapshot.MeasureScript, "snapshot-progress", store), "\n")
+	idle, _, _ := strings.Cut(ask(shell.Text("ferry/measure.sh"), "snapshot-progress", store), "\n")
 	all += fmt.Sprintf(", sent %s, idle %s, part %s", seen(err), idle, firstWord("begin", file, "4"))
 
 	sum := fmt.Sprintf("%x", sha256.Sum256([]byte("text")))

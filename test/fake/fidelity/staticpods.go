@@ -7,8 +7,8 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/ha-install/ha-install/provision/base/shell"
 	"github.com/ha-install/ha-install/provision/machine/kubehost"
-	"github.com/ha-install/ha-install/provision/step/controlplane"
 )
 
 // staticPods returns the claim about the script that gates use instead of mirror pods.
@@ -17,7 +17,7 @@ func staticPods() Claim {
 		const hidden = kubehost.ManifestDir + "/.fidelity"
 		s.put(ctx, hidden, 0o600, "nothing\n")
 		defer s.run(ctx, "rm", "-f", hidden)
-		out, _ := s.query(ctx, "sh", "-c", controlplane.StaticPodsScript, "sh", kubehost.ManifestDir)
+		out, _ := s.query(ctx, "sh", "-c", shell.Text("staticpod/observe.sh"), "sh", kubehost.ManifestDir)
 		containers, end := s.query(ctx, "ctr", "-n", "k8s.io", "containers", "ls")
 		var all []string
 		for line := range strings.Lines(out) {

@@ -278,7 +278,7 @@ func prolongs(was, now []byte) bool {
 	return !a.IsCA && (identity(a) == identity(b) && b.NotAfter.After(a.NotAfter) || renamed)
 }
 
-// Certificates answers status.CertificatesScript, whose arguments are "file=PATH" and
+// Certificates answers read/certificates.sh, whose arguments are "file=PATH" and
 // "process=LABEL NAME ARGUMENT". A file that the pods have not read appears newer than they
 // are.
 func (h *Host) Certificates(args []string) []byte {
@@ -331,7 +331,7 @@ func (h *Host) kubeletsKubeconfig() string {
 	return strings.NewReplacer("client-certificate-data: ", "client-certificate: "+kubeletClient, "client-key-data: ", "client-key: "+kubeletClient).Replace(h.kubeconfig("", ""))
 }
 
-// WholeKeys answers status.WholeKeysScript.
+// WholeKeys answers certs/whole_keys.sh.
 func (h *Host) WholeKeys(files []string) (out []byte, _ error) {
 	for _, name := range files {
 		if block, _ := pem.Decode(h.Files[name].Content); block != nil && strings.HasSuffix(block.Type, "KEY") {

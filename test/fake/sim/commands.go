@@ -11,7 +11,7 @@ import (
 
 	"github.com/ha-install/ha-install/provision/base/shell"
 	"github.com/ha-install/ha-install/provision/remote/host"
-	"github.com/ha-install/ha-install/provision/step/node"
+	_ "github.com/ha-install/ha-install/provision/step/node" // for its scripts
 	"github.com/ha-install/ha-install/templates"
 )
 
@@ -104,7 +104,7 @@ func name(argv []string) string {
 }
 
 func (h *Host) run(argv []string, stdin []byte) ([]byte, error) {
-	if slices.Equal(argv, []string{"sh", "-c", node.ImportScript}) {
+	if slices.Equal(argv, []string{"sh", "-c", shell.Text("node/import.sh")}) {
 		return nil, h.importImage(argv, stdin)
 	}
 	switch argv[0] {

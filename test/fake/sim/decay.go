@@ -153,7 +153,7 @@ func (h *Host) podNetwork() string {
 	return "cbr0"
 }
 
-// PodState answers apply.PodStateScript.
+// PodState answers declared/live.sh.
 func (h *Host) PodState(args []string) ([]byte, error) {
 	var b strings.Builder
 	lost := h.Decayed()
@@ -224,7 +224,7 @@ func (h *Host) describeSandboxes(b *strings.Builder, lost []string) {
 	}
 }
 
-// FreeAddresses answers apply.FreeAddressesScript.
+// FreeAddresses answers decay/free.sh.
 func (h *Host) FreeAddresses(args []string) ([]byte, error) {
 	if slices.Contains(args, daemonIP(h.address)) {
 		h.w.accuse("%s frees the address of a running pod", h.name)
@@ -235,7 +235,7 @@ func (h *Host) FreeAddresses(args []string) ([]byte, error) {
 	return nil, nil
 }
 
-// ReserveAddresses answers apply.ReserveAddressesScript.
+// ReserveAddresses answers decay/reserve.sh.
 func (h *Host) ReserveAddresses(args []string) ([]byte, error) {
 	if slices.Contains(args, containerID(TenantPod)) {
 		h.regain("unreserved")
@@ -243,7 +243,7 @@ func (h *Host) ReserveAddresses(args []string) ([]byte, error) {
 	return nil, nil
 }
 
-// RaiseBridge answers apply.RaiseBridgeScript.
+// RaiseBridge answers decay/bridge.sh.
 func (h *Host) RaiseBridge(args []string) ([]byte, error) {
 	if slices.Contains(strings.Fields(args[0]), h.gateway()+"/24") {
 		h.regain("cni0")
@@ -251,7 +251,7 @@ func (h *Host) RaiseBridge(args []string) ([]byte, error) {
 	return nil, nil
 }
 
-// MapPorts answers apply.MapPortsScript.
+// MapPorts answers decay/ports.sh.
 func (h *Host) MapPorts(args []string, in io.Reader, _ io.Writer) error {
 	var input struct {
 		Name          string
@@ -288,7 +288,7 @@ func (h *Host) withoutPlugins(argv []string) error {
 
 const pluginFailed = `level=warning msg="failed to load plugin" error="failed to get \"io.containerd.lease.v1\" plugin: invalid database"`
 
-// ResetRuntime answers members.ResetRuntimeScript.
+// ResetRuntime answers members/reset_runtime.sh.
 func (h *Host) ResetRuntime([]string) []func() error {
 	acts := h.RestartControlPlane(true)[:1]
 	if _, master := h.Files[etcdManifest]; master {

@@ -14,7 +14,7 @@ const offDir = "/run/sysctls-off/"
 // TurnOff sets a kernel setting to 0, until the boot's files are loaded again.
 func (h *Host) TurnOff(key string) { h.Put(offDir+strings.ReplaceAll(key, ".", "/"), 0o600, "0") }
 
-// Switches answers status.KernelScript.
+// Switches answers declared/kernel.sh.
 func (h *Host) Switches(keys []string) (out []byte, _ error) {
 	for _, key := range keys {
 		if _, off := h.Files[offDir+key]; off {
@@ -34,7 +34,7 @@ func (h *Host) Switches(keys []string) (out []byte, _ error) {
 // PauseImage is the only image that simulated containers hold on to.
 const PauseImage = "registry.k8s.io/pause:1"
 
-// Software answers status.SoftwareScript.
+// Software answers declared/software.sh.
 func (h *Host) Software(args []string) (out []byte, _ error) {
 	for _, name := range args[1:] {
 		if _, there := h.Files[ProgramFile(name)]; !there && h.Packages[name] != installed {
@@ -64,7 +64,7 @@ func ProgramFile(name string) string {
 	return "/usr/local/bin/" + name
 }
 
-// RenderRecord answers status.RenderScript.
+// RenderRecord answers drift/render.sh.
 func (h *Host) RenderRecord(args []string) ([]byte, error) {
 	documents := string(h.Files[args[0]].Content)
 	phases, release := args[1:], "kubernetesVersion: "+h.programVersion("kubeadm")+"\n"

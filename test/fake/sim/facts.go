@@ -126,7 +126,7 @@ func (h *Host) facts(args []string) []byte {
 	return []byte(b.String())
 }
 
-// StatusProbe answers status.HostProbeScript, whose arguments are "disk=DIRECTORY" and "cert=FILE".
+// StatusProbe answers read/host_probe.sh, whose arguments are "disk=DIRECTORY" and "cert=FILE".
 func (h *Host) StatusProbe(args []string) []byte {
 	var b strings.Builder
 	say := func(format string, v ...any) { fmt.Fprintf(&b, format+"\n", v...) }

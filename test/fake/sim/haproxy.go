@@ -124,11 +124,11 @@ func (h *Host) LocalMasters() (names []string) {
 	return names
 }
 
-// Drain answers haproxy.DrainScript. The arguments are the timer's name, seconds, the client,
+// Drain answers haproxy/drain.sh. The arguments are the timer's name, seconds, the client,
 // the socket, the command and its undo command.
 func (h *Host) Drain(args []string) ([]byte, error) { return h.order(args, true) }
 
-// Enable answers haproxy.EnableScript, with the same arguments as Drain.
+// Enable answers haproxy/enable.sh, with the same arguments as Drain.
 func (h *Host) Enable(args []string) ([]byte, error) { return h.order(args, false) }
 
 func (h *Host) order(args []string, drain bool) ([]byte, error) {

@@ -9,7 +9,7 @@ import (
 	"time"
 )
 
-// Hold answers controlplane.PauseAPIServerScript. The line "hold ..." pauses the API server for
+// Hold answers controlplane/pause_api_server.sh. The line "hold ..." pauses the API server for
 // at most the given seconds. Any other line or EOF resumes it. It prints "ready", then echoes
 // each line once handled.
 func (h *Host) Hold(seconds string, in io.Reader, out io.Writer) error {

@@ -9,7 +9,7 @@ import (
 	"github.com/ha-install/ha-install/provision/backup"
 )
 
-// Holdings answers schedule.HoldingsScript, whose argument is a store of backups.
+// Holdings answers schedule/holdings.sh, whose argument is a store of backups.
 func (h *Host) Holdings(args []string) (out []byte, _ error) {
 	for _, file := range h.under(args[0]) {
 		name, content := strings.TrimPrefix(file, args[0]+"/"), h.Files[file].Content

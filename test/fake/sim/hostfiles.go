@@ -8,7 +8,7 @@ import (
 // packagedHAProxy stands for the haproxy.cfg that Debian ships.
 const packagedHAProxy = "global\n\tdaemon\n"
 
-// Conffiles answers hostfiles.PackagedScript as dpkg does.
+// Conffiles answers hostfiles/packaged.sh as dpkg does.
 func (h *Host) Conffiles([]string) ([]byte, error) {
 	if h.Packages["haproxy"] == "" {
 		return nil, nil

@@ -17,7 +17,7 @@ func (h *Host) Says(component, words string) {
 	h.Put(wordsDir+component, 0o600, words)
 }
 
-// LastWords answers status.LastWordsScript. A component that crashes has always just done so.
+// LastWords answers diagnose/last_words.sh. A component that crashes has always just done so.
 func (h *Host) LastWords(args []string) ([]byte, error) {
 	var b strings.Builder
 	say := func(format string, v ...any) { fmt.Fprintf(&b, format+"\n", v...) }

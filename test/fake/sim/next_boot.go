@@ -5,7 +5,7 @@ import (
 	"strings"
 )
 
-// NextBoot answers hostfacts.NextBootScript. Only fstab is simulated.
+// NextBoot answers hostfacts/next_boot_facts.sh. Only fstab is simulated.
 func (h *Host) NextBoot([]string) ([]byte, error) { return h.swapAtBoot(), nil }
 
 func (h *Host) swapAtBoot() (out []byte) {
@@ -20,5 +20,5 @@ func (h *Host) swapAtBoot() (out []byte) {
 // InhibitorFile has the lines of systemd-inhibit for the programs that block a shutdown.
 const InhibitorFile = "/run/systemd/inhibit/1"
 
-// Inhibitors answers reboot.InhibitorsScript.
+// Inhibitors answers reboot/list_inhibitors.sh.
 func (h *Host) Inhibitors([]string) ([]byte, error) { return h.Files[InhibitorFile].Content, nil }

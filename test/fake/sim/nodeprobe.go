@@ -16,7 +16,7 @@ func (h *Host) Mount(directory string, bytes, inodes int) {
 	h.Put(mountsDir+directory, 0o600, fmt.Sprintf("1024 100 %d 100 %d", 100-bytes, 100-inodes))
 }
 
-// NodeProbe answers status.NodeProbeScript.
+// NodeProbe answers read/node_probe.sh.
 func (h *Host) NodeProbe(args []string) ([]byte, error) {
 	var b strings.Builder
 	directories := []string{"/"}

@@ -47,7 +47,7 @@ func (h *Host) setUp(argv []string, name, version string) error {
 	return nil
 }
 
-// Controls answers hostpkg.ControlsScript. Simulated packages have no dependencies.
+// Controls answers hostpkg/dpkg_controls.sh. Simulated packages have no dependencies.
 func (h *Host) Controls(files []string) (out []byte, err error) {
 	for _, file := range files {
 		text, ok := strings.CutPrefix(string(h.Files[file].Content), "deb ")
@@ -63,7 +63,7 @@ func (h *Host) Controls(files []string) (out []byte, err error) {
 	return out, nil
 }
 
-// ConfigurePending answers hostpkg.ConfigureScript.
+// ConfigurePending answers hostpkg/dpkg_configure.sh.
 func (h *Host) ConfigurePending(args []string) ([]byte, error) {
 	for name, status := range h.Packages {
 		if status == "unpacked" || status == "half-configured" {
@@ -75,7 +75,7 @@ func (h *Host) ConfigurePending(args []string) ([]byte, error) {
 	return nil, nil
 }
 
-// Repositories answers hostpkg.RepositoriesScript.
+// Repositories answers hostpkg/apt_repositories.sh.
 func (h *Host) Repositories([]string) ([]byte, error) {
 	if _, ok := h.Files[AptSources]; ok {
 		return []byte("yes\n"), nil
@@ -83,7 +83,7 @@ func (h *Host) Repositories([]string) ([]byte, error) {
 	return nil, nil
 }
 
-// Apt answers hostpkg.AptScript. Its packages have version 0, older than any bundle's.
+// Apt answers hostpkg/apt.sh. Its packages have version 0, older than any bundle's.
 func (h *Host) Apt(args []string) ([]byte, error) {
 	argv := append([]string{"apt-get"}, args...)
 	if args[0] != "update" && args[0] != "install" {

@@ -21,7 +21,7 @@ func (h *Host) osRelease() string {
 	return "ID=debian\nPRETTY_NAME=\"Debian GNU/Linux 12 (bookworm)\""
 }
 
-// Platform answers session.PlatformScript.
+// Platform answers session/platform.sh.
 func (h *Host) Platform([]string) ([]byte, error) {
 	return fmt.Appendf(nil, "%s\n%s\n", h.machine(), h.osRelease()), nil
 }
@@ -36,12 +36,12 @@ func (h *Host) matching(text string, patterns ...string) (out []byte) {
 	return out
 }
 
-// Ours answers hostfiles.OursScript.
+// Ours answers hostfiles/ours.sh.
 func (h *Host) Ours(patterns []string) ([]byte, error) {
 	return h.matching(templates.Header, patterns...), nil
 }
 
-// Leftovers answers node.LeftoversScript. No simulated host has an unused bridge.
+// Leftovers answers node/leftovers.sh. No simulated host has an unused bridge.
 func (h *Host) Leftovers([]string) ([]byte, error) {
 	if _, node := h.Files["/var/lib/kubelet/config.yaml"]; node {
 		return nil, nil
@@ -49,7 +49,7 @@ func (h *Host) Leftovers([]string) ([]byte, error) {
 	return h.matching("", "/etc/cni/net.d/*.conf", "/etc/cni/net.d/*.conflist", "/etc/cni/net.d/*.json"), nil
 }
 
-// HadPeerURL answers members.HadPeerURLScript.
+// HadPeerURL answers members/had_peer_url.sh.
 func (h *Host) HadPeerURL(args []string) ([]byte, error) {
 	return h.matching("--initial-advertise-peer-urls="+args[0], "/etc/kubernetes*/manifests/etcd.yaml"), nil
 }

@@ -43,7 +43,7 @@ func (h *Host) container(component string) *corev1.Container {
 
 func containerID(component string) string { return fmt.Sprintf("%x", sha256.Sum256([]byte(component))) }
 
-// StaticPods answers controlplane.StaticPodsScript. A file that changed since the pods read it
+// StaticPods answers staticpod/observe.sh. A file that changed since the pods read it
 // appears newer than they are.
 func (h *Host) StaticPods(args []string) ([]byte, error) {
 	const began = 1_700_000_000

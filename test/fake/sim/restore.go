@@ -31,7 +31,7 @@ func idOf(token, name string) uint64 {
 	return sum.Sum64()
 }
 
-// RestoreFacts answers state.RestoreProbeScript.
+// RestoreFacts answers state/restore_probe.sh.
 func (h *Host) RestoreFacts() []byte {
 	var b strings.Builder
 	version := EtcdOf(h.programVersion("kubeadm"))

@@ -46,7 +46,7 @@ func (h *Host) checkTurn(argv []string) error {
 
 func (h *Host) enforces() bool { return string(h.Files["/sys/fs/selinux/enforce"].Content) == "1" }
 
-// Schedule answers status.ScheduleStatusScript, whose arguments are the configuration, the state and the timer.
+// Schedule answers read/schedule_status.sh, whose arguments are the configuration, the state and the timer.
 func (h *Host) Schedule(args []string) []byte {
 	config, there := h.Files[args[0]]
 	if !there {

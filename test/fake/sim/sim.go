@@ -112,8 +112,8 @@ type World struct {
 	olderPeers []string // "HOST SUM" of each keepalived.conf that Revert has brought back
 }
 
-// Script stands in for a shell script that the product sends, under its exact
-// text. It runs under the world's lock.
+// Script stands in for a shell script that the product sends.
+// It runs under the world's lock.
 type Script func(h *Host, args []string) ([]byte, error)
 
 // Talk stands in for an interactive script.
@@ -151,15 +151,6 @@ func (w *World) end() {
 	w.mu.Unlock()
 	w.going.Wait()
 }
-
-// Script registers a script on every host.
-func (w *World) Script(text string, s Script) { w.script[text] = s }
-
-// Talk registers an interactive script on every host.
-func (w *World) Talk(text string, t Talk) { w.talks[text] = t }
-
-// StepScript registers a step's script on every host.
-func (w *World) StepScript(text string, s StepScript) { w.steps[text] = s }
 
 // TempDir is a directory on the operator's machine, the same for all runs.
 func (w *World) TempDir() string {

@@ -266,7 +266,7 @@ func needsSpace(r *http.Request) bool {
 	return r.Method != http.MethodGet && r.Method != http.MethodDelete && r.URL.Query().Get("dryRun") == ""
 }
 
-// RestartAPIServerGracefully fakes controlplane.GracefulShutdownScript. The kubelet starts a new API server at once.
+// RestartAPIServerGracefully fakes controlplane/graceful_shutdown.sh. The kubelet starts a new API server at once.
 func (h *Host) RestartAPIServerGracefully([]string) []func() error {
 	return []func() error{func() error {
 		h.clientsSentAway = true

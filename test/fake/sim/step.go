@@ -8,6 +8,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/ha-install/ha-install/provision/base/shell"
 	"github.com/ha-install/ha-install/provision/remote/host"
 )
 
@@ -177,7 +178,7 @@ func (h *Host) acts(argv []string) []func() error {
 	switch {
 	case argv[0] == "sh" && len(argv) > 3 && h.w.steps[argv[2]] != nil:
 		return h.w.steps[argv[2]](h, argv[4:])
-	case argv[0] == "sh" && len(argv) > 4 && strings.Contains(argv[2], "exec kubeadm"): // runs kubeadm if it is installed
+	case argv[0] == "sh" && len(argv) > 4 && argv[2] == shell.Text("node/reset.sh"): // runs kubeadm if it is installed
 		if h.Files["/usr/local/bin/kubeadm"].Mode == 0 {
 			return nil
 		}

@@ -9,7 +9,7 @@ import (
 	"sigs.k8s.io/yaml"
 )
 
-// SwapFiles simulates controlplane.SwapFilesScript: one act for each file.
+// SwapFiles simulates controlplane/swap_files.sh: one act for each file.
 func (h *Host) SwapFiles(restart string, files []string, owed string) (acts []func() error) {
 	around := h.RestartControlPlane(true)
 	switch restart {

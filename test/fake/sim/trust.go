@@ -47,7 +47,7 @@ func (h *Host) findsPeer() bool {
 	return len(others) == 0 || slices.ContainsFunc(others, func(o *Host) bool { return o.accepts(h) && h.accepts(o) })
 }
 
-// LastTerm answers recovery.LastTermScript.
+// LastTerm answers recovery/last_term.pl.
 func (h *Host) LastTerm([]string) ([]byte, error) {
 	if h.Deposed {
 		return fmt.Appendln(nil, h.w.etcd.term), nil

@@ -12,7 +12,7 @@ var fromPackages = map[string]string{
 	"keepalived": "Keepalived v2.2.7 (01/16,2022)\n\nCopyright(C) 2001-2022 Alexandre Cassen",
 }
 
-// Versions answers versions.Script with each program's realistic output and the static pod
+// Versions answers versions/versions.sh with each program's realistic output and the static pod
 // manifests. A test program's content may end in its version: "the program kubelet v1.35.4".
 func (h *Host) Versions(programs []string) []byte {
 	var b strings.Builder

@@ -194,7 +194,7 @@ func (h *Host) rewrite(ctx context.Context) error {
 	return nil
 }
 
-// Preload answers session.PreloadScript. The simulator has no page cache, and no file for the database.
+// Preload answers session/preload.sh. The simulator has no page cache, and no file for the database.
 func (h *Host) Preload(args []string) ([]byte, error) {
 	if args[0] != memberDir+"/snap/db" || h.data() == "" {
 		return nil, h.failure(append([]string{"cat"}, args...), 1, "No such file or directory")
@@ -202,7 +202,7 @@ func (h *Host) Preload(args []string) ([]byte, error) {
 	return nil, nil
 }
 
-// Load answers gate.LoadScript.
+// Load answers gate/load.sh.
 func (h *Host) Load([]string) (out []byte, _ error) {
 	const idle = 32 << 20
 	if !h.etcdProcess() {

@@ -3,10 +3,10 @@ package scenario_test
 import (
 	"crypto/sha256"
 	"fmt"
-	"slices"
 	"strings"
 	"testing"
 
+	"github.com/ha-install/ha-install/provision/base/shell"
 	"github.com/ha-install/ha-install/test/helper/fakeclock"
 	"github.com/ha-install/ha-install/test/helper/golden"
 	"github.com/ha-install/ha-install/test/helper/scenario"
@@ -17,12 +17,9 @@ import (
 func TestImitationsWereReviewedForTheseScripts(t *testing.T) {
 	var lines []string
 	fakeclock.Run(t, func(t *testing.T) {
-		for _, text := range scenario.NewWorld(t, scenario.LabeledCluster(t)).Scripts() {
-			words := strings.Join(strings.Fields(text), " ")
-			// Many scripts begin with the same functions, so their ends tell them apart.
-			lines = append(lines, fmt.Sprintf("%-70s %.8x\n", words[max(0, len(words)-70):], sha256.Sum256([]byte(text))))
+		for _, name := range scenario.NewWorld(t, scenario.LabeledCluster(t)).Scripts() {
+			lines = append(lines, fmt.Sprintf("%-40s %.8x\n", name, sha256.Sum256([]byte(shell.Text(name)))))
 		}
-		slices.Sort(lines)
 		golden.Check(t, "scripts.golden", []byte(strings.Join(lines, "")))
 	})
 }

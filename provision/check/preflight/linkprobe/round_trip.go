@@ -2,21 +2,23 @@ package linkprobe
 
 import (
 	"context"
-	_ "embed"
+	"embed"
 	"fmt"
 	"net/netip"
 	"strconv"
 	"strings"
 	"time"
 
+	"github.com/ha-install/ha-install/provision/base/shell"
 	"github.com/ha-install/ha-install/provision/remote/host"
 	"github.com/ha-install/ha-install/templates/timing"
 )
 
-// RoundTripScript times TCP handshakes on the host itself, so the operator's distance does not count.
-//
-//go:embed round_trip.pl
-var RoundTripScript string
+//go:embed *.pl
+var scripts embed.FS
+
+// roundTripScript times TCP handshakes on the host itself, so the operator's distance does not count.
+var roundTripScript = shell.Script(scripts, "linkprobe/round_trip.pl", nil)
 
 // roundTripsTimeout allows for six other masters that all answer at the last moment.
 const roundTripsTimeout = 20 * time.Second
@@ -26,7 +28,7 @@ const roundTripsTimeout = 20 * time.Second
 func RoundTrips(ctx context.Context, from host.Reader, port int, to []netip.Addr) (map[netip.Addr]time.Duration, error) {
 	ctx, cancel := timing.WithTimeout(ctx, roundTripsTimeout, timing.ReadTrips)
 	defer cancel()
-	argv := []string{"perl", "-e", RoundTripScript, strconv.Itoa(port)}
+	argv := []string{"perl", "-e", roundTripScript, strconv.Itoa(port)}
 	for _, address := range to {
 		argv = append(argv, address.String())
 	}

@@ -9,6 +9,7 @@ import (
 
 	certutil "k8s.io/client-go/util/cert"
 
+	"github.com/ha-install/ha-install/provision/base/shell"
 	"github.com/ha-install/ha-install/provision/machine/certs"
 )
 
@@ -37,7 +38,7 @@ func runOnCutFiles(t *testing.T, script string, args ...string) []byte {
 }
 
 func TestACutFileDoesNotHideTheNextFromCertsCheck(t *testing.T) {
-	seen, err := parseCertificates(runOnCutFiles(t, CertificatesScript, "file=cut.crt", "file=whole.pem", "file=cut.conf"))
+	seen, err := parseCertificates(runOnCutFiles(t, certificatesScript, "file=cut.crt", "file=whole.pem", "file=cut.conf"))
 	if err != nil || len(seen.Files) != 3 {
 		t.Fatalf("%d files, %v", len(seen.Files), err)
 	}
@@ -49,14 +50,14 @@ func TestACutFileDoesNotHideTheNextFromCertsCheck(t *testing.T) {
 }
 
 func TestTheProbePrintsOnlyCertificatesAfterACutOne(t *testing.T) {
-	out := runOnCutFiles(t, HostProbeScript, "disk=.", "cert=cut.crt", "cert=whole.pem")
+	out := runOnCutFiles(t, hostProbeScript, "disk=.", "cert=cut.crt", "cert=whole.pem")
 	if !strings.Contains(string(out), "\ncert=whole.pem\n-----BEGIN CERTIFICATE") {
 		t.Errorf("%s", out)
 	}
 }
 
 func TestOnlyWholeKeysAreListed(t *testing.T) {
-	if out := runOnCutFiles(t, certs.WholeKeysScript, "cut.key", "missing.key", "empty.key", "whole.key"); string(out) != "whole.key\n" {
+	if out := runOnCutFiles(t, shell.Text("certs/whole_keys.sh"), "cut.key", "missing.key", "empty.key", "whole.key"); string(out) != "whole.key\n" {
 		t.Errorf("%q", out)
 	}
 }
@@ -67,7 +68,7 @@ func TestATimersStateArrivesWithItsBackslashes(t *testing.T) {
 	if err := os.WriteFile(file, []byte(state+"\n"), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	out, err := exec.CommandContext(t.Context(), "sh", "-c", "systemctl() { :; }\n"+ScheduleStatusScript, "test", file, file).Output()
+	out, err := exec.CommandContext(t.Context(), "sh", "-c", "systemctl() { :; }\n"+scheduleStatusScript, "test", file, file).Output()
 	if err != nil || !strings.HasPrefix(string(out), "config="+state+"\nstate="+state+"\n") {
 		t.Errorf("%s, %v", out, err)
 	}

@@ -3,6 +3,7 @@ package read
 import (
 	"bytes"
 	"context"
+	"embed"
 	"fmt"
 	"slices"
 	"strconv"
@@ -10,11 +11,15 @@ import (
 	"time"
 
 	"github.com/ha-install/ha-install/inventory"
+	"github.com/ha-install/ha-install/provision/base/shell"
 	"github.com/ha-install/ha-install/provision/machine/certs"
 	"github.com/ha-install/ha-install/provision/machine/kubehost"
 	"github.com/ha-install/ha-install/provision/machine/layout"
 	"github.com/ha-install/ha-install/provision/remote/host"
 )
+
+//go:embed *.sh
+var scripts embed.FS
 
 // unloadedCertificates returns a master's controllers that are older than their kubeconfig, as after
 // kubeadm certs renew. etcd and the API server read their certificates again by themselves.
@@ -32,35 +37,7 @@ func unloadedCertificates(ctx context.Context, ih inventory.Host, h host.Reader)
 	return processes, err
 }
 
-// CertificatesScript prints, in one round trip, the certificates in files, their
-// modification times, and the start times of the processes that read them. Its arguments
-// are "file=PATH" (PEM or kubeconfig) and "process=LABEL NAME ARGUMENT". Private keys
-// never leave the host.
-const CertificatesScript = `LC_ALL=C
-export LC_ALL
-` + kubehost.ProcessFunction + `started() { shift 19; echo $((booted + $1 / ticks)); }
-booted=$(sed -n -e 's/^btime //p' /proc/stat)
-ticks=$(getconf CLK_TCK 2>/dev/null) || ticks=100
-for arg; do
-	value=${arg#*=}
-	case $arg in
-	file=*)
-		[ -e "$value" ] || continue
-		echo "file=$(stat -L -c %Y -- "$value") $value"
-		sed -n -e '/^-----BEGIN CERTIFICATE-----/,/^-----END CERTIFICATE-----/p' -- "$value"
-		sed -n -e 's/^ *client-certificate-data: *//p' -- "$value" | base64 -d
-		echo # a file that was cut short ends without a newline
-		;;
-	process=*)
-		label=${value%% *} rest=${value#* }
-		for pid in $(processes "${rest%% *}" "${rest#* }"); do
-			stat=$(cat "/proc/$pid/stat" 2>/dev/null) || continue
-			echo "process=$(started ${stat##*) }) $label"
-		done
-		;;
-	esac
-done
-`
+var certificatesScript = shell.Script(scripts, "read/certificates.sh", shell.Values{"PROCESSES": kubehost.ProcessFunction})
 
 // processArguments identifies, by name and one argument, the processes that load
 // certificates at startup.
@@ -73,12 +50,12 @@ func processArguments(ih inventory.Host) []string {
 	}
 }
 
-// QueryCertificates runs CertificatesScript for these files.
+// QueryCertificates runs certificatesScript for these files.
 func QueryCertificates(ctx context.Context, h host.Reader, ih inventory.Host, files []certs.File) (certs.Seen, error) {
 	if len(files) == 0 {
 		return certs.Seen{}, nil
 	}
-	argv := []string{"sh", "-c", CertificatesScript, "ha-install-certificates"}
+	argv := []string{"sh", "-c", certificatesScript, "ha-install-certificates"}
 	for _, f := range files {
 		argv = append(argv, "file="+f.Path)
 	}

@@ -16,6 +16,7 @@ import (
 	"time"
 
 	"github.com/ha-install/ha-install/inventory"
+	"github.com/ha-install/ha-install/provision/base/shell"
 	"github.com/ha-install/ha-install/provision/base/units"
 	"github.com/ha-install/ha-install/provision/kube/pki"
 	"github.com/ha-install/ha-install/provision/machine/certs"
@@ -25,57 +26,9 @@ import (
 	"github.com/ha-install/ha-install/provision/report/status/facts"
 )
 
-// HostProbeScript gathers a host's status data in one round trip. Its arguments are
-// "disk=DIRECTORY", "etcd=MANIFEST", "journals=DIRECTORY" and "cert=FILE" (PEM or kubeconfig), without spaces.
-// Private keys never leave the host. One process handles all arguments of a kind, because
-// process startup dominates on a busy host.
-const HostProbeScript = `LC_ALL=C
-export LC_ALL
-date +clock_begin=%s.%N
-read -r boot </proc/sys/kernel/random/boot_id && read -r init </proc/1/stat && echo "boot=$boot" && echo "init=$init"
-while read -r key value rest; do
-	case $key in
-	MemTotal:) total=$value ;;
-	MemAvailable:) echo "memory=$total $value" && break ;;
-	esac
-done </proc/meminfo
-read -r up rest </proc/uptime && echo "uptime=$up"
-certs=
-disks=
-for arg; do
-	path=${arg#*=}
-	[ -e "$path" ] || continue
-	case $arg in
-	disk=*)
-		disks="$disks $path"
-		;;
-	etcd=*) # without its data it makes the directory, but no log
-		for log in /var/lib/etcd/member/wal/*.wal; do
-			[ -e "$log" ] || echo "etcd=empty"
-			break
-		done
-		;;
-	journals=*)
-		stat -c 'journal=%Y %n' -- "$path"/*.jsonl 2>/dev/null
-		;;
-	cert=*)
-		certs="$certs $path"
-		[ -s "$path" ] || echo "cert=$path" # awk skips an empty file
-		;;
-	esac
-done
-[ -z "$disks" ] || df -k --output=size,avail,file $disks | while read -r total free path; do
-	[ "$path" = File ] || echo "disk=$total $free $path"
-done
-[ -z "$certs" ] || awk 'FNR == 1 { on = 0; print "cert=" FILENAME }
-/^-----BEGIN CERTIFICATE-----/ { on = 1 }
-on { print }
-/^-----END CERTIFICATE-----/ { on = 0 }
-$1 == "client-certificate-data:" { print "data=" $2 }' $certs
-exit 0
-`
+var hostProbeScript = shell.Script(scripts, "read/host_probe.sh", nil)
 
-// lastStamp ends the time that a host has spent on a look, which HostProbeScript begins. Only the rest is uncertain.
+// lastStamp ends the time that a host has spent on a look, which hostProbeScript begins. Only the rest is uncertain.
 var lastStamp = []string{"date", "+clock_end=%s.%N"}
 
 // HostProbe is the result of probing a host's clock, disks and certificates.
@@ -104,7 +57,7 @@ var ExpiryFiles = []string{
 	"/var/lib/kubelet/pki/kubelet-client-current.pem",
 }
 
-// ProbeHost runs HostProbeScript with the certificates of the host's role. probeNode knows more disks.
+// ProbeHost runs hostProbeScript with the certificates of the host's role. probeNode knows more disks.
 func ProbeHost(ctx context.Context, h host.Reader, role inventory.Role) (HostProbe, error) {
 	return probeHostSince(ctx, h, role, time.Now())
 }
@@ -125,7 +78,7 @@ func probeHostSince(ctx context.Context, h host.Reader, role inventory.Role, sen
 }
 
 func hostProbeQuery(role inventory.Role) []string {
-	argv := []string{"sh", "-c", HostProbeScript, "ha-install-glance"}
+	argv := []string{"sh", "-c", hostProbeScript, "ha-install-glance"}
 	switch role {
 	case inventory.RoleLoadBalancer:
 		argv = append(argv, "disk=/")

@@ -29,7 +29,7 @@ func TestTheProbeFindsWhatWasMovedAsideAndNothingElse(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	script := "systemctl() { :; }\n" + strings.NewReplacer("/var/lib/", root+"/var/lib/", "/etc/", root+"/etc/").Replace(NodeProbeScript)
+	script := "systemctl() { :; }\n" + strings.NewReplacer("/var/lib/", root+"/var/lib/", "/etc/", root+"/etc/").Replace(nodeProbeScript)
 	out, err := exec.CommandContext(t.Context(), "sh", "-c", script, "test", "no-manifest", root+"/var/lib/etcd").Output()
 	if err != nil {
 		t.Fatal(err)

@@ -2,12 +2,12 @@ package read
 
 import (
 	"context"
-	_ "embed"
 	"errors"
 	"fmt"
 	"slices"
 	"strings"
 
+	"github.com/ha-install/ha-install/provision/base/shell"
 	"github.com/ha-install/ha-install/provision/base/units"
 	"github.com/ha-install/ha-install/provision/machine/kubehost"
 	"github.com/ha-install/ha-install/provision/machine/layout"
@@ -15,19 +15,17 @@ import (
 	"github.com/ha-install/ha-install/provision/report/status/facts"
 )
 
-// NodeProbeScript prints the state of the file systems on which the kubelet, containerd and etcd keep data.
-//
-//go:embed node_probe.sh
-var NodeProbeScript string
+// nodeProbeScript prints the state of the file systems on which the kubelet, containerd and etcd keep data.
+var nodeProbeScript = shell.Script(scripts, "read/node_probe.sh", nil)
 
-// nodeProbe is what NodeProbeScript found.
+// nodeProbe is what nodeProbeScript found.
 type nodeProbe struct {
 	disks      []facts.Disk
 	movedAside []facts.MovedAside
 }
 
 func probeNode(ctx context.Context, h host.Reader) (nodeProbe, error) {
-	out, err := h.Query(ctx, "sh", "-c", NodeProbeScript, "ha-install-node-probe", layout.EtcdManifest, kubehost.EtcdDir)
+	out, err := h.Query(ctx, "sh", "-c", nodeProbeScript, "ha-install-node-probe", layout.EtcdManifest, kubehost.EtcdDir)
 	if err != nil {
 		return nodeProbe{}, err
 	}

@@ -10,6 +10,7 @@ import (
 
 	"github.com/ha-install/ha-install/inventory"
 	"github.com/ha-install/ha-install/provision/backup/schedule"
+	"github.com/ha-install/ha-install/provision/base/shell"
 	"github.com/ha-install/ha-install/provision/kube/pki"
 	"github.com/ha-install/ha-install/provision/machine/certs"
 	"github.com/ha-install/ha-install/provision/machine/system"
@@ -88,24 +89,16 @@ func timerJobs(spec inventory.Spec, s *facts.Schedule) (renewal, defragmentation
 	return renewal, defragmentation
 }
 
-// ScheduleStatusScript prints a master's backup schedule status, or nothing if it has no
-// schedule. $1 is the configuration, $2 the state, $3 the timer, $4 its service.
-// dash's echo would expand the JSON's backslashes.
-const ScheduleStatusScript = `[ -e "$1" ] || exit 0
-printf 'config=%s\n' "$(tr -d '\n' <"$1")"
-[ ! -e "$2" ] || printf 'state=%s\n' "$(tr -d '\n' <"$2")"
-echo "timer=$(systemctl show --property ActiveState --value "$3")"
-echo "result=$(systemctl show --property Result --value "$4")"
-`
+var scheduleStatusScript = shell.Script(scripts, "read/schedule_status.sh", nil)
 
 // readScheduleStatus returns nil if the host has no backup schedule.
 func readScheduleStatus(ctx context.Context, h host.Reader) (*facts.Schedule, error) {
 	return readTimerStatus(ctx, h, templates.BackupConfigPath, templates.BackupStatePath, templates.BackupTimer, templates.BackupService)
 }
 
-// readTimerStatus runs ScheduleStatusScript. It returns nil if the host lacks that configuration.
+// readTimerStatus runs scheduleStatusScript. It returns nil if the host lacks that configuration.
 func readTimerStatus(ctx context.Context, h host.Reader, config, state, timer, service string) (*facts.Schedule, error) {
-	out, err := h.Query(ctx, "sh", "-c", ScheduleStatusScript, "ha-install-schedule", config, state, timer, service)
+	out, err := h.Query(ctx, "sh", "-c", scheduleStatusScript, "ha-install-schedule", config, state, timer, service)
 	if err != nil || len(bytes.TrimSpace(out)) == 0 {
 		return nil, err
 	}

@@ -10,6 +10,7 @@ import (
 	admissionv1 "k8s.io/api/admissionregistration/v1"
 
 	"github.com/ha-install/ha-install/inventory"
+	"github.com/ha-install/ha-install/provision/base/shell"
 	"github.com/ha-install/ha-install/provision/etcd/quorum"
 	"github.com/ha-install/ha-install/provision/machine/layout"
 	"github.com/ha-install/ha-install/provision/remote/host"
@@ -138,7 +139,7 @@ func TestACheckThatWasNotMadeIsNoPass(t *testing.T) {
 	t.Parallel()
 	c := clusters.Prod()
 	start := installed(t, c)
-	for name, scripts := range map[string][]string{"w-1": {status.HostProbeScript, status.NodeProbeScript}, "cp-1": {status.ScheduleStatusScript}} {
+	for name, scripts := range map[string][]string{"w-1": {shell.Text("read/host_probe.sh"), shell.Text("read/node_probe.sh")}, "cp-1": {shell.Text("read/schedule_status.sh")}} {
 		for _, script := range scripts {
 			fakeclock.Run(t, func(t *testing.T) {
 				w := start.World(t, c)

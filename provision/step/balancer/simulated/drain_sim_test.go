@@ -162,7 +162,7 @@ func TestNoAPIServerWritesWhileEtcdHasNoLeader(t *testing.T) {
 			}
 		}
 		moveLeadership(0)
-		w.Talk(controlplane.PauseAPIServerScript, func(h *sim.Host, args []string, in io.Reader, out io.Writer) error {
+		w.Talk("controlplane/pause_api_server.sh", func(h *sim.Host, args []string, in io.Reader, out io.Writer) error {
 			if h == w.Host("cp-2") {
 				in = lateReader{in, &slow}
 			}
@@ -173,7 +173,7 @@ func TestNoAPIServerWritesWhileEtcdHasNoLeader(t *testing.T) {
 		slow = 100
 		moveLeadership(1)
 		time.Sleep(time.Minute) // cp-2 reads the delayed lines
-		w.Talk(controlplane.PauseAPIServerScript, func(h *sim.Host, args []string, in io.Reader, out io.Writer) error {
+		w.Talk("controlplane/pause_api_server.sh", func(h *sim.Host, args []string, in io.Reader, out io.Writer) error {
 			if h == w.Host("cp-2") {
 				return errors.New("it does not answer")
 			}

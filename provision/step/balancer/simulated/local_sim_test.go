@@ -13,7 +13,6 @@ import (
 	"github.com/ha-install/ha-install/provision/base/failure"
 	"github.com/ha-install/ha-install/provision/base/phase"
 	"github.com/ha-install/ha-install/provision/etcd/quorum"
-	"github.com/ha-install/ha-install/provision/machine/haproxy"
 	"github.com/ha-install/ha-install/provision/remote/host"
 	"github.com/ha-install/ha-install/provision/report/status"
 	"github.com/ha-install/ha-install/provision/run/session"
@@ -258,7 +257,7 @@ func TestEveryLocalBalancerSparesAMasterButOnlyAMastersMust(t *testing.T) {
 		t.Run(broken, func(t *testing.T) {
 			onLocal(t, local(), func(t *testing.T, w *sim.World, _ string) {
 				failing, asked := w.Host(broken), map[*sim.Host]string{}
-				w.Script(haproxy.SpareScript, func(h *sim.Host, args []string) ([]byte, error) {
+				w.Script("haproxy/spare.sh", func(h *sim.Host, args []string) ([]byte, error) {
 					if asked[h] = args[3]; h == failing {
 						return nil, errors.New("no bus")
 					}

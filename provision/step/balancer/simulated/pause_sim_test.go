@@ -29,7 +29,7 @@ func TestOnePauseCoversTheMoveAtAnyDistance(t *testing.T) {
 			fakeclock.Run(t, func(t *testing.T) {
 				w := start.World(t, c)
 				var holds atomic.Int32
-				w.Talk(controlplane.PauseAPIServerScript, func(h *sim.Host, args []string, in io.Reader, out io.Writer) error {
+				w.Talk("controlplane/pause_api_server.sh", func(h *sim.Host, args []string, in io.Reader, out io.Writer) error {
 					return h.Hold(args[1], delayedLines(in, distance, &holds), out)
 				})
 				ctx := timing.WithLink(w.Begin(t.Context(), nil))

@@ -83,7 +83,7 @@ func TestUpgradeMovesLookupsBeforeItDrains(t *testing.T) {
 		})
 		var flows atomic.Int32
 		flows.Store(3)
-		w.Script(clusterdns.ExpireFlowsCommand()[2], func(h *sim.Host, ips []string) ([]byte, error) {
+		w.Script("clusterdns/expire-flows.pl", func(h *sim.Host, ips []string) ([]byte, error) {
 			if h.Name() != "w-1" || !slices.Equal(ips, []string{"10.244.0.2"}) || flows.Load() == 0 {
 				return []byte("0\n"), nil
 			}
@@ -290,7 +290,7 @@ func TestPoliciesOfARunningClusterFollowTheInventory(t *testing.T) {
 		w := start.World(t, c)
 		w.Slow = true
 		flushed, locked := map[string]bool{}, true
-		w.Script(netpolicy.FlushCommand()[2], func(h *sim.Host, _ []string) ([]byte, error) {
+		w.Script("netpolicy/flush.sh", func(h *sim.Host, _ []string) ([]byte, error) {
 			if h.Name() == "w-1" && locked {
 				locked = false
 				return nil, errors.New("the table is locked")

@@ -1,0 +1,4 @@
+# shellcheck shell=sh
+# Continues an interrupted dpkg.
+
+exec dpkg --force-confold --configure --pending
