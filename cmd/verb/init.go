@@ -1,6 +1,7 @@
 package verb
 
 import (
+	"bytes"
 	"cmp"
 	"errors"
 	"fmt"
@@ -8,8 +9,11 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"strings"
 
 	"github.com/spf13/cobra"
+	"k8s.io/apimachinery/pkg/util/validation"
+	"sigs.k8s.io/yaml"
 
 	"github.com/ha-install/ha-install/cmd/cli"
 	"github.com/ha-install/ha-install/cmd/cli/exitcode"
@@ -21,7 +25,8 @@ import (
 
 const initHelp = `init writes a commented inventory to FILE, or to standard output. It never overwrites a file.
 --shape chooses the cluster: "one" is a single machine, "three" are three machines that also run
-pods, and "workers" has masters, balancers and workers.
+pods, and "workers" has masters, balancers and workers. The cluster is named after FILE, or after
+its directory if FILE is inventory.yaml.
 
 With --from, it writes the hosts that another tool lists: the output of "terraform output
 -json" (also in KubeOne's shape), an Ansible or Kubespray inventory (INI, YAML, or the output
@@ -49,7 +54,8 @@ func newInit() *cobra.Command {
 			return &exitcode.UsageError{Err: fmt.Errorf("--shape %q: want one, three or workers", shape)}
 		}
 		if !c.Flags().Changed("from") {
-			return createInventory(c, file, inventory.ExampleShapes()[shape])
+			named := bytes.Replace(inventory.ExampleShapes()[shape], []byte("name: example #"), []byte("name: "+clusterNameFor(file)+" #"), 1)
+			return createInventory(c, file, named)
 		}
 		if c.Flags().Changed("shape") {
 			return &exitcode.UsageError{Err: errors.New("--shape and --from exclude each other: the list has its own hosts")}
@@ -60,6 +66,22 @@ func newInit() *cobra.Command {
 		return initFrom(c, from, file)
 	}
 	return c
+}
+
+// clusterNameFor takes the name of the file, or else of its directory. Clusters of one name would share
+// a directory of backups, and the word that confirms a deletion.
+func clusterNameFor(file string) string {
+	dir, _ := filepath.Abs(filepath.Dir(file)) // without it, the last name serves
+	stem, _, _ := strings.Cut(filepath.Base(file), ".")
+	for _, name := range []string{stem, filepath.Base(dir)} {
+		name = strings.NewReplacer("_", "-", " ", "-", ".", "-").Replace(strings.ToLower(name))
+		var parsed any
+		isText := yaml.Unmarshal([]byte(name), &parsed) == nil && parsed == name // YAML reads "2027" and "no" as something else
+		if isText && name != "inventory" && name != "cluster" && len(validation.IsDNS1123Label(name)) == 0 {
+			return name
+		}
+	}
+	return "example"
 }
 
 func createInventory(c *cobra.Command, file string, text []byte) error {

@@ -117,3 +117,20 @@ func TestEveryShapeRunsPods(t *testing.T) {
 		t.Errorf("an unknown shape: exit code %d", code)
 	}
 }
+
+func TestInitNamesEachClusterAfterItsPlace(t *testing.T) {
+	for file, want := range map[string]string{
+		"infra/prod.yaml": "prod", "Shop_EU/inventory.yaml": "shop-eu", "infra/2027.yaml": "infra", "no/cluster.yaml": "example",
+	} {
+		for shape := range inventory.ExampleShapes() {
+			file := filepath.Join(t.TempDir(), file)
+			if err := os.Mkdir(filepath.Dir(file), 0o700); err != nil {
+				t.Fatal(err)
+			}
+			run(t, "", "init", "--shape", shape, file)
+			if c, _, err := inventory.Parse(file, []byte(readPage(t, file))); err != nil || c.Metadata.Name != want {
+				t.Errorf("%s, %s: want the name %s: %v", file, shape, want, err)
+			}
+		}
+	}
+}

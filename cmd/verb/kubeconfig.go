@@ -23,7 +23,8 @@ func newKubeconfig() *cobra.Command {
 		Short: "Write the administrator's kubeconfig, or merge it into an existing one",
 		Long: `kubeconfig fetches the administrator's credentials from a master and merges them
 into a kubeconfig file under the cluster's name, mode 0600. Other entries of the
-file are kept. "--file -" prints it instead. The command says when the certificate
+file are kept: if another cluster has that name there, this one gets CLUSTER-2.
+"--file -" prints it instead. The command says when the certificate
 expires, and status warns 30 days before that.
 
 With loadBalancer.mode local, the context leads to loadBalancer.dnsName, or else
@@ -53,6 +54,9 @@ a master that has left the inventory is deleted.`,
 		}
 		if err := mergeKubeconfig(file, config); err != nil {
 			return err
+		}
+		if name := cluster.Metadata.Name; config.CurrentContext != name {
+			_, _ = fmt.Fprintf(c.OutOrStdout(), "kept the entries named %s, which belong to another cluster\n", name)
 		}
 		fmt.Fprintf(c.OutOrStdout(), "context %s is now the current one in %s\n", config.CurrentContext, file)
 		tellExpiry(c.OutOrStdout(), config)

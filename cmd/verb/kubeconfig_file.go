@@ -16,10 +16,11 @@ import (
 	"github.com/ha-install/ha-install/inventory/redact"
 	"github.com/ha-install/ha-install/inventory/usertext"
 	"github.com/ha-install/ha-install/provision/machine/layout"
+	"github.com/ha-install/ha-install/provision/report/kubeconfig"
 )
 
 // mergeKubeconfig adds config's entries to the file and makes its context current.
-// It replaces the file atomically.
+// It replaces the file atomically. It renames config's entries if their names belong to another cluster there.
 func mergeKubeconfig(file string, config *clientcmdapi.Config) error {
 	existing, err := usertext.ConfigLimit.ReadFile(file)
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
@@ -29,6 +30,7 @@ func mergeKubeconfig(file string, config *clientcmdapi.Config) error {
 	if err != nil {
 		return fmt.Errorf("did not change %s: %w\nrun: fix the file, or name another with --file", file, err)
 	}
+	kubeconfig.AvoidOtherClusters(config, merged)
 	dropFormerMasters(merged, config)
 	for name, v := range config.Clusters {
 		merged.Clusters[name] = v

@@ -1,6 +1,8 @@
 package verb
 
 import (
+	"crypto/ed25519"
+	"encoding/pem"
 	"os"
 	"path/filepath"
 	"strings"
@@ -8,6 +10,7 @@ import (
 
 	"k8s.io/client-go/tools/clientcmd"
 	clientcmdapi "k8s.io/client-go/tools/clientcmd/api"
+	certutil "k8s.io/client-go/util/cert"
 )
 
 func config(name, server string) *clientcmdapi.Config {
@@ -19,9 +22,63 @@ func config(name, server string) *clientcmdapi.Config {
 	return c
 }
 
+func newCA(t *testing.T) []byte {
+	t.Helper()
+	_, key, err := ed25519.GenerateKey(nil)
+	if err != nil {
+		t.Fatal(err)
+	}
+	ca, err := certutil.NewSelfSignedCACert(certutil.Config{CommonName: "kubernetes"}, key)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: ca.Raw})
+}
+
+func trusting(ca []byte, c *clientcmdapi.Config) *clientcmdapi.Config {
+	c.Clusters[c.CurrentContext].CertificateAuthorityData = ca
+	return c
+}
+
+func TestKubeconfigKeepsAnotherClusterOfTheSameName(t *testing.T) {
+	const theirs, ours = "https://192.0.2.1:6443", "https://192.0.2.2:6443"
+	for shared, entries := range map[string][3]string{
+		"all names": {"prod", "prod-admin", "prod"},
+		"cluster":   {"prod", "jane", "work"},
+		"user":      {"eks", "prod-admin", "work"},
+		"context":   {"eks", "jane", "prod"},
+	} {
+		cluster, user, context := entries[0], entries[1], entries[2]
+		file, other := filepath.Join(t.TempDir(), "config"), clientcmdapi.NewConfig()
+		other.Clusters[cluster] = &clientcmdapi.Cluster{Server: theirs, CertificateAuthorityData: newCA(t)}
+		other.AuthInfos[user] = &clientcmdapi.AuthInfo{Token: "theirs"}
+		other.Contexts[context] = &clientcmdapi.Context{Cluster: cluster, AuthInfo: user}
+		if err := clientcmd.WriteToFile(*other, file); err != nil {
+			t.Fatal(err)
+		}
+		for range 2 { // the second run, after new CAs, finds its own entries again
+			if err := mergeKubeconfig(file, trusting(newCA(t), config("prod", ours))); err != nil {
+				t.Fatal(err)
+			}
+		}
+		got, err := clientcmd.LoadFromFile(file)
+		if err != nil {
+			t.Fatal(err)
+		}
+		login := func(name string) string {
+			return got.Clusters[got.Contexts[name].Cluster].Server + " " + got.AuthInfos[got.Contexts[name].AuthInfo].Token
+		}
+		if len(got.Contexts) != 2 || got.CurrentContext != "prod-2" || login(context) != theirs+" theirs" || login("prod-2") != ours+" secret-prod" {
+			t.Errorf("shared %s: contexts %v, current %s, theirs %s", shared, got.Contexts, got.CurrentContext, login(context))
+		}
+	}
+}
+
 func TestKubeconfigIsMerged(t *testing.T) {
 	file := filepath.Join(t.TempDir(), "kube", "config")
-	for _, c := range []*clientcmdapi.Config{config("old", "https://192.0.2.1:6443"), config("prod", "https://192.0.2.2:6443"), config("prod", "https://192.0.2.3:6443")} {
+	ca := newCA(t)
+	before, moved := trusting(ca, config("prod", "https://192.0.2.2:6443")), trusting(ca, config("prod", "https://192.0.2.3:6443"))
+	for _, c := range []*clientcmdapi.Config{config("old", "https://192.0.2.1:6443"), before, moved} {
 		if err := mergeKubeconfig(file, c); err != nil {
 			t.Fatal(err)
 		}

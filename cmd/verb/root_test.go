@@ -210,6 +210,7 @@ func TestInitWritesWhatValidates(t *testing.T) {
 	if after, err := os.ReadFile(file); err != nil || string(after) != string(before) {
 		t.Errorf("the file was changed (%v)", err)
 	}
+	t.Chdir(filepath.Dir(file))
 	if code, out, _ := run(t, "", "init"); code != 0 || out != string(before) {
 		t.Errorf("without a file: exit code %d, %d bytes", code, len(out))
 	}
