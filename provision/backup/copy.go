@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/ha-install/ha-install/provision/base/atomicfile"
+	"github.com/ha-install/ha-install/provision/base/gitignore"
 	"github.com/ha-install/ha-install/provision/etcd"
 )
 
@@ -109,7 +110,7 @@ var ErrExists = errors.New("a backup of that name already exists")
 // Receive starts a draft for a backup from another machine, under the same name.
 // It removes what an interrupted transfer of that backup left behind.
 func (s Store) Receive(m Manifest) (*Draft, error) {
-	if err := os.MkdirAll(s.dir, 0o700); err != nil {
+	if err := gitignore.MakeDir(s.dir); err != nil {
 		return nil, localError(s.dir, err)
 	}
 	d := &Draft{Time: m.Time, store: s, dir: filepath.Join(s.dir, "."+Name(m.Time)+partSuffix)}

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/ha-install/ha-install/provision/base/atomicfile"
+	"github.com/ha-install/ha-install/provision/base/gitignore"
 	"github.com/ha-install/ha-install/provision/etcd"
 	"github.com/ha-install/ha-install/provision/etcd/quorum"
 )
@@ -28,7 +29,7 @@ type Draft struct {
 // the next minute exist, it takes the second after the newest. The latest backup
 // thus sorts last, even if pruning left gaps.
 func (s Store) Begin(at time.Time) (*Draft, error) {
-	if err := os.MkdirAll(s.dir, 0o700); err != nil {
+	if err := gitignore.MakeDir(s.dir); err != nil {
 		return nil, localError(s.dir, err)
 	}
 	at = at.UTC().Truncate(time.Second)

@@ -15,6 +15,7 @@ import (
 	"github.com/ha-install/ha-install/inventory/redact"
 	"github.com/ha-install/ha-install/inventory/usertext"
 	"github.com/ha-install/ha-install/provision/base/atomicfile"
+	"github.com/ha-install/ha-install/provision/base/gitignore"
 )
 
 // Keychain is the directory in which this machine keeps the identities of clusters, one in each file.
@@ -121,6 +122,7 @@ func (k *Keychain) write(file string, content []byte) error {
 	if k.err != nil {
 		return k.err
 	}
+	defer gitignore.Add(file)
 	return atomicfile.Write(file, content)
 }
 

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/ha-install/ha-install/inventory/usertext"
+	"github.com/ha-install/ha-install/provision/base/gitignore"
 	"github.com/ha-install/ha-install/provision/etcd"
 	"github.com/ha-install/ha-install/provision/etcd/quorum"
 )
@@ -21,7 +22,10 @@ func (s Store) Resume(at time.Time) (*Draft, error) {
 	if _, err := os.Lstat(d.final()); err == nil {
 		return nil, fmt.Errorf("%s: %w", d.final(), ErrExists)
 	}
-	err := os.MkdirAll(d.dir, 0o700)
+	err := gitignore.MakeDir(s.dir)
+	if err == nil {
+		err = os.MkdirAll(d.dir, 0o700)
+	}
 	if err == nil {
 		d.lock, err = lockDir(d.dir)
 	}

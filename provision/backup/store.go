@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"github.com/ha-install/ha-install/inventory/usertext"
+	"github.com/ha-install/ha-install/provision/base/gitignore"
 )
 
 // partSuffix marks a file or directory that is being written or removed.
@@ -80,7 +81,7 @@ func localError(dir string, err error) error {
 
 // CheckSpace returns a wrapped *SpaceError if fewer than needed bytes are free.
 func (s Store) CheckSpace(needed int64) error {
-	if err := os.MkdirAll(s.dir, 0o700); err != nil {
+	if err := gitignore.MakeDir(s.dir); err != nil {
 		return localError(s.dir, err)
 	}
 	var st syscall.Statfs_t

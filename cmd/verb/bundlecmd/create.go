@@ -16,6 +16,7 @@ import (
 	"github.com/ha-install/ha-install/cmd/cli/exitcode"
 	"github.com/ha-install/ha-install/cmd/cli/format"
 	"github.com/ha-install/ha-install/inventory"
+	"github.com/ha-install/ha-install/provision/base/gitignore"
 	"github.com/ha-install/ha-install/provision/base/units"
 	"github.com/ha-install/ha-install/provision/run/inputs"
 	"github.com/ha-install/ha-install/provision/run/session"
@@ -165,6 +166,7 @@ func (f *bundleCreateFlags) create(c *cobra.Command, _ []string) error {
 	if _, err := b.Save(c.Context(), file); err != nil {
 		return err
 	}
+	gitignore.Add(file)
 	info, err := os.Stat(file)
 	if err != nil {
 		return err
