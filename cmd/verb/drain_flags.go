@@ -17,12 +17,13 @@ import (
 // addWorkloadFlags adds the flags that all verbs share that drain a node.
 func addWorkloadFlags(c *cobra.Command, p *cordon.Patience) {
 	addWorkloadWaitFlags(c, p)
-	c.Flags().DurationVar(&p.Jobs, "wait-for-jobs", 0, "how long each drain first waits for Jobs that an eviction would fail for good, such as 1h")
+	c.Flags().DurationVar(&p.Jobs, "wait-for-jobs", 0,
+		"how long each drain first waits for Jobs that an eviction would fail for good; 0 takes --workload-timeout")
 }
 
 func addWorkloadWaitFlags(c *cobra.Command, p *cordon.Patience) {
 	c.Flags().DurationVar(&p.Timeout, "workload-timeout", cordon.DefaultWorkloadTimeout, "how long to wait for evicted workloads to be as ready as before")
-	c.Flags().BoolVar(&p.Ignore, "ignore-workloads", false, "go on even if evicted workloads do not become ready again")
+	c.Flags().BoolVar(&p.Ignore, "ignore-workloads", false, "go on even if evicted workloads do not become ready again, or Jobs fail")
 	c.MarkFlagsMutuallyExclusive("workload-timeout", "ignore-workloads")
 }
 

@@ -47,7 +47,7 @@ func jobFinishesBeforeItsDrain(t *testing.T) {
 	t.Cleanup(func() { deleteManifest(t, "job") })
 	kubectl(t, "wait", "job/report", "--for", "jsonpath={.status.ready}=1")
 	wantPrinted(t, ha(t, "reboot", "--plan", path, "w-1"), 2, "Job default/report has no retry left")
-	wantPrinted(t, ha(t, "reboot", "-v", "--wait-for-jobs", "2m", path, "w-1"), 0, "waiting for the Jobs on w-1")
+	wantPrinted(t, ha(t, "reboot", "-v", path, "w-1"), 0, "waiting for the Jobs on w-1")
 	kubectl(t, "wait", "job/report", "--for", "condition=Complete")
 }
 

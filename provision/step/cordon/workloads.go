@@ -32,8 +32,17 @@ const Evicted = "ha-install.io/evicted"
 type Patience struct {
 	Timeout time.Duration // for each Node; 0 means DefaultWorkloadTimeout
 	Ignore  bool          // go on without them
-	// Jobs is how long a cordoned Node waits for the Jobs that an eviction would fail; 0 evicts them at once.
+	// Jobs is how long a cordoned Node waits for the Jobs that an eviction would fail. See ForJobs for 0.
 	Jobs time.Duration
+}
+
+// ForJobs returns how long a drain waits for the Jobs that it would fail. It evicts them at once, which is 0,
+// only if the run goes on without its workloads.
+func (p Patience) ForJobs() time.Duration {
+	if p.Ignore {
+		return p.Jobs
+	}
+	return cmp.Or(p.Jobs, p.Timeout, DefaultWorkloadTimeout)
 }
 
 // WorkloadsError means that evicted workloads did not return, or would not.

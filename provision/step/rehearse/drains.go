@@ -136,7 +136,7 @@ func (r *rehearsal) jobs(ctx context.Context, evicted []corev1.Pod) (found findi
 		return nil, err
 	}
 	remedy := "Add --wait-for-jobs 1h to let it finish first"
-	if patience := r.Drainer.Workloads.Jobs; patience > 0 {
+	if patience := r.Drainer.Workloads.ForJobs(); patience > 0 {
 		remedy = fmt.Sprintf("Each drain waits up to %s for it", patience)
 	}
 	for _, name := range names {
