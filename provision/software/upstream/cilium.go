@@ -59,8 +59,8 @@ func (f *Fetcher) acceptChart(from *bundle.Origin) error {
 	switch pinned := f.pins[from.URL].sum(); {
 	case pinned == "", pinned == from.SHA256:
 	case f.skips("cilium"):
-		from.SignatureSkipped = from.Mirror == ""
-	case from.Mirror != "":
+		from.SignatureSkipped = !f.takesOwnBuilds(from.URL)
+	case f.takesOwnBuilds(from.URL):
 		f.warn(fmt.Sprintf("%s is not verified: the mirror has the sum %s, not the pinned %s", at, from.SHA256, pinned))
 	default:
 		return &signatureError{name: "cilium", url: at, cause: fmt.Errorf("its sum is %s, not the pinned %s", from.SHA256, pinned)}

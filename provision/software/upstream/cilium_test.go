@@ -22,7 +22,12 @@ func TestTheDefaultCiliumIsPinned(t *testing.T) {
 	if f.acceptChart(&bundle.Origin{URL: url, SHA256: "other"}) == nil {
 		t.Error("another chart from upstream was accepted")
 	}
-	if err := f.acceptChart(&bundle.Origin{URL: url, SHA256: "other", Mirror: "https://mirror.example.com"}); err != nil || len(warnings) != 1 {
-		t.Errorf("another chart from a mirror: %v, warnings %q", err, warnings)
+	f.settings.Mirror.Files = "https://mirror.example.com"
+	if f.acceptChart(&bundle.Origin{URL: url, SHA256: "other"}) == nil {
+		t.Error("another chart from a mirror was accepted")
+	}
+	f.settings.Trust = "own-signers.pem"
+	if err := f.acceptChart(&bundle.Origin{URL: url, SHA256: "other"}); err != nil || len(warnings) != 1 {
+		t.Errorf("the operator's own build: %v, warnings %q", err, warnings)
 	}
 }

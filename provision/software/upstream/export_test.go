@@ -15,3 +15,9 @@ func (f *Fetcher) TreatAsUpstream() {
 	f.images = registry.New(f.files, f.settings.Mirror.Images)
 	f.settings.Mirror.Images = ""
 }
+
+// AsIfSignersWereBuiltIn keeps a test's signers, but no longer takes them for a sign of the operator's own builds.
+// The distributions' keys would then be the true ones, so it skips the packages' signatures.
+func (f *Fetcher) AsIfSignersWereBuiltIn() {
+	f.settings.Trust, f.settings.SkipSignatures = "", append(f.settings.SkipSignatures, "packages")
+}

@@ -91,6 +91,32 @@ func TestPins(t *testing.T) {
 	}
 }
 
+func TestAMirrorMustHaveThePinnedImage(t *testing.T) {
+	m := miniature.New(t)
+	miniature.Serve(t, m, m)
+	first, _, err := logged(t, inventory.Software{}, nil)
+	must(t, err)
+	digest := first[upstream.FlannelImage].SHA256
+	pinned := func(f *upstream.Fetcher) {
+		f.Pin(map[string]string{upstream.FlannelImage: "sha256:" + digest})
+		f.AsIfSignersWereBuiltIn()
+	}
+	must(t, m.Image(mirror.Image{Ref: upstream.FlannelImage, User: "rebuilt"}, miniature.Both))
+
+	miniature.Serve(t, m, m)
+	got, _, err := logged(t, inventory.Software{}, pinned)
+	if must(t, err); got[upstream.FlannelImage].SHA256 != digest {
+		t.Error("the mirror's tag was followed")
+	}
+	got, _, err = logged(t, inventory.Software{SkipSignatures: []string{"flannel"}}, pinned)
+	if must(t, err); got[upstream.FlannelImage].SHA256 == digest || !got[upstream.FlannelImage].SignatureSkipped {
+		t.Errorf("want the mirror's own build, and the skip recorded: %+v", got[upstream.FlannelImage])
+	}
+	miniature.Serve(t, m, without(m, "sha256:"+digest))
+	_, _, err = logged(t, inventory.Software{}, pinned)
+	wantError(t, err, "not the pinned", "skipSignatures: [flannel")
+}
+
 func TestAbsentAndWrongSignaturesAreReportedTogether(t *testing.T) {
 	m, stranger := miniature.New(t), miniature.New(t)
 	miniature.Serve(t, m, without(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {

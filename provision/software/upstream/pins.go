@@ -49,18 +49,17 @@ func (f *Fetcher) pull(ctx context.Context, ref, arch string) (*registry.Image, 
 		return nil, bundle.Origin{}, adviseOnServer(err, f.settingOf(ref))
 	}
 	from := bundle.Origin{URL: ref, Mirror: f.mirrorOf(ref), SHA256: strings.TrimPrefix(image.IndexDigest, "sha256:")}
-	name, _ := splitImage(ref)
-	name = strings.NewReplacer("-cni-plugin", "", "operator-generic", "cilium").Replace(name) // as skipSignatures names it
+	name := skipName(ref)
 	pinned, signed := f.pins[ref], strings.HasPrefix(ref, kubernetesRegistry)
 	switch {
 	case slices.Contains(pinned, image.IndexDigest), slices.Contains(pinned, image.Digest), pinned == nil && !signed:
-	case f.skips(name) || f.skips("images"):
-		from.SignatureSkipped = signed || from.Mirror == ""
+	case f.skipsImage(ref):
+		from.SignatureSkipped = signed || !f.takesOwnBuilds(ref)
 	case signed:
 		if from.SignedBy, err = f.verifyImage(ctx, image); err != nil {
 			err = unverified(name, image.From, err)
 		}
-	case from.Mirror != "": // the operator's own server, which may hold a rebuilt copy or one platform
+	case f.takesOwnBuilds(ref):
 		f.warn(fmt.Sprintf("%s is not verified: the mirror has %s, not the pinned %s", image.From, image.IndexDigest, pinned[0]))
 	default:
 		err = &signatureError{name: name, url: image.From, cause: fmt.Errorf("its digest is %s, not the pinned %s", image.IndexDigest, pinned[0])}
@@ -68,15 +67,29 @@ func (f *Fetcher) pull(ctx context.Context, ref, arch string) (*registry.Image, 
 	return image, from, err
 }
 
-// pullPinned asks upstream for the pinned digest first, because a tag can move. It asks a mirror
-// for the tag first, because its operator may have put another build there on purpose.
+// skipName is the name of an image in skipSignatures.
+func skipName(ref string) string {
+	name, _ := splitImage(ref)
+	return strings.NewReplacer("-cni-plugin", "", "operator-generic", "cilium").Replace(name)
+}
+
+func (f *Fetcher) skipsImage(ref string) bool { return f.skips(skipName(ref)) || f.skips("images") }
+
+// takesOwnBuilds reports whether a source comes from the mirror of an operator who builds the software, and who has
+// therefore replaced upstream's signers. Any other mirror must pass on what upstream has released.
+func (f *Fetcher) takesOwnBuilds(source string) bool {
+	return f.mirrorOf(source) != "" && f.settings.Trust != ""
+}
+
+// pullPinned asks for the pinned digest first, because a tag can move. It asks a mirror for the tag
+// first if the settings accept another build.
 func (f *Fetcher) pullPinned(ctx context.Context, ref, arch string) (*registry.Image, error) {
 	if f.pins[ref] == nil {
 		return f.images.Pull(ctx, ref, arch)
 	}
 	repository, _, _ := strings.Cut(ref, ":")
 	first, second := repository+"@"+f.pins[ref][0], ref
-	if f.mirrorOf(ref) != "" {
+	if f.takesOwnBuilds(ref) || f.mirrorOf(ref) != "" && f.skipsImage(ref) {
 		first, second = second, first
 	}
 	image, err := f.images.Pull(ctx, first, arch)
