@@ -1,6 +1,7 @@
 package host
 
 import (
+	"bytes"
 	"context"
 	"io"
 	"io/fs"
@@ -69,6 +70,11 @@ type File struct {
 	Size    int64
 	// Secret keeps the content out of diffs, logs and errors.
 	Secret bool
+}
+
+// IsSecret also finds a private key, in PEM or in a kubeconfig, that a caller has copied without marking it.
+func (f File) IsSecret() bool {
+	return f.Secret || bytes.Contains(f.Content, []byte("PRIVATE KEY-----")) || bytes.Contains(f.Content, []byte("client-key-data:"))
 }
 
 // FileInfo describes a path on a host.

@@ -172,7 +172,7 @@ func commitArgs(files []host.File) []string {
 	var args []string
 	for _, f := range files {
 		kind := ""
-		if f.Secret {
+		if f.IsSecret() {
 			kind = "secret"
 		}
 		args = append(args, f.Path, f.Sum, fmt.Sprintf("%04o", unixMode(f.Mode)), kind)

@@ -12,6 +12,8 @@ import (
 // Record is a file of which every master has a copy that only root can read. Its content is a T.
 type Record[T any] struct {
 	Path string
+	// secret means that it holds keys.
+	secret bool
 	// encode is nil for plain JSON.
 	encode func(T) ([]byte, error)
 	// decode also says what a damaged copy counts as, and whether that is an error.
@@ -57,7 +59,7 @@ func (r Record[T]) Later(first, second *T) *T {
 
 // File returns what Write uploads.
 func (r Record[T]) File(value T) (f host.File, err error) {
-	f = host.File{Path: r.Path, Mode: 0o600}
+	f = host.File{Path: r.Path, Mode: 0o600, Secret: r.secret}
 	if r.encode == nil {
 		f.Content, err = json.Marshal(value)
 	} else {

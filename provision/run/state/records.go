@@ -20,7 +20,7 @@ var (
 	}
 	// RotationRecord holds the new CAs while they replace the old ones. The markers tell which copies no longer count.
 	RotationRecord = Record[pki.Rotation]{
-		Path: owedDir + "/ca-rotation.json", decode: pki.DecodeRotation, repair: copyAnother,
+		Path: owedDir + "/ca-rotation.json", secret: true, decode: pki.DecodeRotation, repair: copyAnother,
 		encode:   func(r pki.Rotation) ([]byte, error) { return r.Encode() },
 		outranks: func(_, b *pki.Rotation) bool { return !b.Finishing },
 	}

@@ -8,6 +8,7 @@ import (
 
 	"github.com/ha-install/ha-install/provision/backup"
 	"github.com/ha-install/ha-install/provision/kube/pki"
+	"github.com/ha-install/ha-install/provision/remote/host"
 )
 
 // pinned returns a test that a record is at path, and is written as it is stored.
@@ -107,6 +108,19 @@ func TestWhatADamagedRecordCountsAs(t *testing.T) {
 	} {
 		if row.got != row.want {
 			t.Errorf("%s: %q, want %q", name, row.got, row.want)
+		}
+	}
+}
+
+func TestFilesWithKeysAreSecret(t *testing.T) {
+	if !RotationRecord.secret {
+		t.Error("the record of a rotation holds the new CAs' keys")
+	}
+	for content, want := range map[string]bool{
+		"-----BEGIN EC PRIVATE KEY-----": true, "user:\n  client-key-data: a2V5": true, "-----BEGIN CERTIFICATE-----": false,
+	} {
+		if got := (host.File{Content: []byte(content)}).IsSecret(); got != want {
+			t.Errorf("%q: secret is %t", content, got)
 		}
 	}
 }

@@ -43,7 +43,7 @@ func ExplainFiles(ctx context.Context, k *Kit, h host.Reader, files []host.File)
 func ExplainFile(k *Kit, f host.File, old []byte, there bool) phase.Change {
 	c := phase.Change{Kind: phase.ChangeFile, Name: f.Path, Mode: fmt.Sprintf("%04o", f.Mode.Perm()), New: !there}
 	switch {
-	case f.Secret:
+	case f.IsSecret(), host.File{Content: old}.IsSecret():
 		c.Withheld = phase.WithheldSecret
 	case containsGeneratedCA(k, f):
 		c.Withheld = phase.WithheldGenerated
