@@ -17,6 +17,9 @@ import (
 	"github.com/ha-install/ha-install/templates"
 )
 
+// trialCAs stands for a trial's CAs in the keychain. Under their fingerprint it would find production's identity.
+const trialCAs = "trial"
+
 // identityCopies is the identity that all masters are to have, and those that lack it.
 type identityCopies struct {
 	session.HeldIdentity // without keys if one must be made
@@ -65,6 +68,9 @@ func (k *Kit) readIdentityCopies(ctx context.Context) (c identityCopies, _ error
 	}
 	if k.Secrets != nil {
 		c.Identity, c.CASHA256 = k.Secrets.Identity, k.Secrets.CA.Fingerprint()
+	}
+	if k.Secrets != nil && k.Secrets.OfTrial {
+		c.HeldIdentity = session.HeldIdentity{CASHA256: trialCAs}
 	}
 	masters := k.Remaining(k.Cluster.ControlPlanes())
 	for _, ih := range masters {

@@ -37,6 +37,8 @@ type Secrets struct {
 	Carried []templates.File
 	// Identity is set only for the secrets of a backup. ShareIdentity puts it on the masters.
 	Identity backup.Identity
+	// OfTrial means that the masters get an identity of their own instead. Production's would open its later backups.
+	OfTrial bool
 	// generated is set if this run generated the CA set. A plan hides such content, because the
 	// next run would generate a different one.
 	generated bool

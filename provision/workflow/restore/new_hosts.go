@@ -85,6 +85,7 @@ func prepareNewHostsRestore(ctx context.Context, s *session.Session, o Options) 
 		return nil, err
 	}
 	r.BackupSecrets.Identity, r.records = backup.IdentityIn(keys), rotationIn(keys)
+	r.BackupSecrets.OfTrial = m.Snapshot.Trial
 	if err := r.readOldCluster(ctx, keys.Encryption); err != nil {
 		return nil, err
 	}

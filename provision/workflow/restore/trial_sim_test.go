@@ -5,6 +5,7 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/ha-install/ha-install/provision/backup"
 	"github.com/ha-install/ha-install/provision/workflow/restore"
@@ -37,6 +38,11 @@ func TestATrialStaysATrial(t *testing.T) {
 		}
 		if bad := append(w.Violations(), lost.NotRestored(w, c)); strings.Join(bad, "") != "" {
 			t.Errorf("%q", bad)
+		}
+		own := backup.ParseIdentity(w.Host(c.ControlPlanes()[0].Name).Files[backup.IdentityPath].Content)
+		keys, err := backup.ReadKeys(filepath.Join(lost.Options.From, backup.KeysFile), trial.Openers, backup.Read(trial.From).Manifest.CASHA256, time.Now())
+		if production := backup.IdentityIn(keys); err != nil || production.None() || own.None() || own.Has(production) {
+			t.Errorf("the trial has the identity %v, production %v: %v", own, production, err)
 		}
 		if _, err := scenario.RestoreAll(t.Context(), w, c, dirs[0], lost.Options, nil, nil); !strings.Contains(fmt.Sprint(err), "these masters run a trial") {
 			t.Errorf("production's backup on the trial: %v", err)
