@@ -168,6 +168,7 @@ func usedHosts(t *testing.T) {
 	}{
 		{"the password is typed once, and left nowhere", typedPassword},
 		{"the rules survive a restart of the firewalls", restartedFirewalls},
+		{"etcd is open only to the masters", etcdOpenOnlyToMasters},
 		{"an ingress stays up", ingressStaysUp},
 		{"a proxy and a mirror with logins", pullsThroughProxy},
 		{"a renamed host keeps its Node", renamedHost},
@@ -203,6 +204,15 @@ func restartedFirewalls(t *testing.T, path string) {
 	awaitFaultless(t, path, 2*time.Minute)
 	if n := ha(t, "apply", "-o", "json", path).changed(t); n != 0 {
 		t.Errorf("apply changed %d steps", n)
+	}
+}
+
+func etcdOpenOnlyToMasters(t *testing.T, _ string) {
+	for _, master := range masters {
+		try := "timeout 2 bash -c '</dev/tcp/" + addressOf(t, master) + "/2380' 2>/dev/null && echo open || echo closed"
+		if got := strings.TrimSpace(shell(t, "w-1", try)); got != "closed" {
+			t.Errorf("etcd's port on %s is %s to a worker", master, got)
+		}
 	}
 }
 

@@ -1,5 +1,5 @@
 // Package firewall finds the rules that a host's firewall lacks for the cluster, and the commands
-// that add them. It removes only the trust that earlier releases gave the service network.
+// that add them. It removes only rules that ha-install has made.
 // It never reloads a firewall: that would flush the rules of kube-proxy.
 package firewall
 
@@ -45,8 +45,17 @@ func (c Change) ByHand() string {
 
 var activeScript = shell.Script(scripts, "firewall/active.sh", nil)
 
-// Missing reads a host's active firewall.
+// Missing reads a host's active firewall. Its change shuts no host out, not even a member that the inventory lacks.
 func Missing(ctx context.Context, c *inventory.Cluster, ih inventory.Host, h host.Reader) (Change, error) {
+	return compare(ctx, c, ih, h, false)
+}
+
+// Surplus is Missing, but also closes the ports of etcd and of our own transfers to all but the inventory's hosts.
+func Surplus(ctx context.Context, c *inventory.Cluster, ih inventory.Host, h host.Reader) (Change, error) {
+	return compare(ctx, c, ih, h, true)
+}
+
+func compare(ctx context.Context, c *inventory.Cluster, ih inventory.Host, h host.Reader, closes bool) (Change, error) {
 	out, err := h.Query(ctx, "sh", "-c", activeScript, "firewall", ih.InternalAddress)
 	words := strings.Fields(string(out)) // "ufw 2: eth0 inet 198.51.100.11/24 ..."
 	if err != nil || len(words) == 0 {
@@ -58,6 +67,7 @@ func Missing(ctx context.Context, c *inventory.Cluster, ih inventory.Host, h hos
 	link, _, _ := strings.Cut(words[2], "@")
 	subnet, _ := netip.ParsePrefix(words[4]) // a point-to-point address has none
 	wanted := rulesFor(c, ih, subnet.Masked())
+	wanted.closes = closes
 	var ipv6 side
 	if c.Spec.Network.DualStack() && ih.Role != inventory.RoleLoadBalancer {
 		if ipv6, err = readIPv6Side(ctx, ih, h, link); err != nil {

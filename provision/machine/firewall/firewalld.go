@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"net/netip"
+	"regexp"
 	"slices"
 	"strings"
 
@@ -12,6 +13,8 @@ import (
 )
 
 var firewalldScript = shell.Script(scripts, "firewall/firewalld.sh", nil)
+
+var tcpRichRule = regexp.MustCompile(`rule family="ipv[46]" source address="(\S+)" port port="(\d+)" protocol="tcp" accept`)
 
 // firewalld changes the running and the permanent rules one by one, so it needs no reload.
 func firewalld(ctx context.Context, h host.Reader, wanted rules, link string, subnet netip.Prefix) (c Change, err error) {
@@ -33,6 +36,12 @@ func firewalld(ctx context.Context, h host.Reader, wanted rules, link string, su
 		add("trusted", sources)
 		add(parts[0], ports)
 		add(parts[0], richRules)
+		for _, o := range openingsIn([]byte(parts[i+1]), tcpRichRule) {
+			// A rule has no owner here, so one for a single host may be the administrator's.
+			if wanted.closes && wanted.lacks(o) && o.from == subnet {
+				add(parts[0], []string{"--remove-rich-rule=" + richRule(o)})
+			}
+		}
 		_, trusted, _ := strings.Cut(parts[i+1], "\ntrusted: ")
 		for _, network := range wanted.revoked {
 			if slices.Contains(strings.Fields(trusted), network.String()) {

@@ -10,6 +10,7 @@ import (
 	"strings"
 
 	"github.com/ha-install/ha-install/provision/machine/hostfiles"
+	"github.com/ha-install/ha-install/provision/machine/system"
 	"github.com/ha-install/ha-install/provision/remote/host"
 	"github.com/ha-install/ha-install/templates"
 )
@@ -51,6 +52,9 @@ func nftables(ctx context.Context, h host.Reader, wanted rules, own netip.Addr) 
 	if err := json.Unmarshal(out, &listed); err != nil {
 		return c, fmt.Errorf("cannot understand nft: %w", err)
 	}
+	if wanted, err = withFormerOpenings(ctx, h, wanted); err != nil {
+		return c, err
+	}
 	text, loaded := templates.Header+".\n", true
 	var advice []string
 	for _, item := range listed.Nftables {
@@ -74,6 +78,22 @@ func nftables(ctx context.Context, h host.Reader, wanted rules, own netip.Addr) 
 		return c, nil
 	}
 	return nftChange(ctx, h, text, loaded, strings.Join(advice, "; "))
+}
+
+var tcpAccept = regexp.MustCompile(`saddr (\S+) tcp dport (\d+) accept`)
+
+// withFormerOpenings keeps the private ports as open as our file has them, because a change replaces all of its rules.
+func withFormerOpenings(ctx context.Context, h host.Reader, wanted rules) (rules, error) {
+	if wanted.closes {
+		return wanted, nil
+	}
+	file, err := system.ReadOptional(ctx, h, nftRules)
+	for _, o := range openingsIn(file, tcpAccept) {
+		if wanted.lacks(o) {
+			wanted.open = append(wanted.open, o)
+		}
+	}
+	return wanted, err
 }
 
 func nftChange(ctx context.Context, h host.Reader, text string, loaded bool, advice string) (Change, error) {

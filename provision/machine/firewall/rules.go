@@ -2,7 +2,9 @@ package firewall
 
 import (
 	"net/netip"
+	"regexp"
 	"slices"
+	"strconv"
 	"strings"
 
 	"github.com/ha-install/ha-install/inventory"
@@ -15,8 +17,10 @@ type rules struct {
 	trusted []netip.Prefix // to the host, and through it in both directions
 	open    []opening
 	revoked []netip.Prefix // trusted by earlier releases
-	ipv6    *rules         // of a dual-stack node
-	ipv6VIP bool           // the ports that are open to anywhere are needed over IPv6 too
+	// closes means that our other rules for the private ports go. Otherwise they stay.
+	closes  bool
+	ipv6    *rules // of a dual-stack node
+	ipv6VIP bool   // the ports that are open to anywhere are needed over IPv6 too
 }
 
 // opening admits one port, or VRRP.
@@ -28,17 +32,40 @@ type opening struct {
 
 const vrrp = "vrrp"
 
-// rulesFor opens the cluster's ports to the host's own subnet, and to each host outside it. So a
-// new host in the subnet changes no rule.
+// private reports whether only the inventory's hosts use a port. A Node that the inventory lacks needs the others.
+func (o opening) private() bool {
+	return o.protocol == "tcp" && slices.Contains([]int{etcdClientPort, etcdPeerPort, templates.ReceivePort, SoftwarePort}, o.port)
+}
+
+// lacks reports whether o opens a private port further than the rules do.
+func (r rules) lacks(o opening) bool { return o.private() && !slices.Contains(r.open, o) }
+
+// openingsIn finds rules for TCP ports. The pattern's groups are the source and the port.
+func openingsIn(text []byte, pattern *regexp.Regexp) (all []opening) {
+	for _, match := range pattern.FindAllSubmatch(text, -1) {
+		from, err := netip.ParsePrefix(string(match[1]))
+		if ip, notSingle := netip.ParseAddr(string(match[1])); notSingle == nil {
+			from, err = ip.Prefix(ip.BitLen())
+		}
+		port, _ := strconv.Atoi(string(match[2])) // the pattern takes only digits
+		if err == nil {
+			all = append(all, opening{from, "tcp", port})
+		}
+	}
+	return all
+}
+
+// rulesFor opens the private ports of a managed firewall to single hosts, because a provider's subnet holds
+// other customers. It opens the other ports to the host's own subnet, and to each host outside it.
 func rulesFor(c *inventory.Cluster, ih inventory.Host, subnet netip.Prefix) (r rules) {
 	open := func(from []inventory.Host, protocol string, ports ...int) {
 		for _, peer := range from {
-			source := subnet
-			if !subnet.Contains(peer.IP()) || protocol == vrrp {
-				source = netip.PrefixFrom(peer.IP(), peer.IP().BitLen())
-			}
 			for _, port := range ports {
-				if o := (opening{source, protocol, port}); peer.Name != ih.Name && !slices.Contains(r.open, o) {
+				o := opening{subnet, protocol, port}
+				if !subnet.Contains(peer.IP()) || protocol == vrrp || o.private() && c.Spec.Firewall == inventory.FirewallManage {
+					o.from = netip.PrefixFrom(peer.IP(), peer.IP().BitLen())
+				}
+				if peer.Name != ih.Name && !slices.Contains(r.open, o) {
 					r.open = append(r.open, o)
 				}
 			}

@@ -3,10 +3,13 @@ package firewall
 import (
 	"context"
 	"fmt"
+	"regexp"
 	"strings"
 
 	"github.com/ha-install/ha-install/provision/remote/host"
 )
+
+var ourUFWRule = regexp.MustCompile(`ufw allow from (\S+) to any port (\d+) proto tcp comment 'ha-install'`)
 
 // ufw writes each rule as "ufw show added" prints it.
 func ufw(ctx context.Context, h host.Reader, wanted rules) (c Change, err error) {
@@ -37,6 +40,11 @@ func ufw(ctx context.Context, h host.Reader, wanted rules) (c Change, err error)
 			add("allow %d/%s", o.port, o.protocol)
 		case !has[fmt.Sprintf("ufw allow %d/%s", o.port, o.protocol)]:
 			add("allow from %s to any port %d proto %s", source(o.from), o.port, o.protocol)
+		}
+	}
+	for _, o := range openingsIn(out, ourUFWRule) {
+		if wanted.closes && wanted.lacks(o) {
+			c.Commands = append(c.Commands, strings.Fields(fmt.Sprintf("ufw delete allow from %s to any port %d proto tcp", source(o.from), o.port)))
 		}
 	}
 	for _, network := range wanted.revoked {

@@ -101,6 +101,7 @@ func (in install) stages() phase.List {
 		Append(decay.Stages(k.Session, in.decayed, k.ProbeImage())...). // after the other repairs, which may remove the cause
 		Step(node.DeleteLeftoverTokens(k.Session)).
 		Step(verifyAndReportUnlisted(k)).
+		Append(node.CloseFirewalls(k)...).
 		Append(node.ServingCertStage(k, node.NotAdopted(k), node.ServingCertRule{SelfSigned: true})). // every kubelet has started
 		Append(in.hooks.BeforePods...).
 		AppendNonEmpty(phase.Chain(podnetwork.PinIPv6(k.Session)...)).
