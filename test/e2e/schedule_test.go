@@ -137,7 +137,7 @@ func backupsBySchedule(t *testing.T) {
 	wantPruned(t)
 	ha(t, "backup", "schedule", "--off", path).want(t, 0)
 	kept := scheduledOn(t, masters)
-	for name, out := range onEach(t, masters, "ls -A /etc/systemd/system/hainstall-* /etc/ha-install /usr/local/lib/ha-install 2>/dev/null; systemctl is-active hainstall-backup.timer hainstall-receive.socket; ss -Hltn 'sport = :2378'; exit 0") {
+	for name, out := range onEach(t, masters, "ls -A /etc/systemd/system/hainstall-[blr]* /etc/ha-install /usr/local/lib/ha-install 2>/dev/null; systemctl is-active hainstall-backup.timer hainstall-receive.socket; ss -Hltn 'sport = :2378'; exit 0") {
 		if left := strings.TrimPrefix(strings.TrimSpace(out), "/etc/ha-install:\n"+filepath.Base(backup.IdentityPath)+"\n"); left != "inactive\ninactive" {
 			t.Errorf("%s: left %q", name, out)
 		}

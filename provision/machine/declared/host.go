@@ -35,7 +35,7 @@ type NodeInputs struct {
 func (h Host) NodeFiles(in NodeInputs) ([]templates.File, error) {
 	files, err := templates.HostFiles(h.Cluster, h.Host, in.Bundled...)
 	neighbours := slices.Concat(in.Links.files(h.Cluster.Spec.Network.CNI), h.needrestart(needrestartNode, "containerd|kubelet"), h.logind())
-	return slices.Concat(files, h.Release.NodeFiles, neighbours, in.Egress), err
+	return slices.Concat(files, h.Release.NodeFiles, neighbours, h.tunnelFiles(), in.Egress), err
 }
 
 // Node is a node with these files. kubeadm starts the kubelet of one that is not in service yet.
@@ -48,6 +48,10 @@ func (h Host) Node(files []host.File, inService bool) Set {
 		{Name: "containerd", Reads: []string{templates.ContainerdConfigPath, templates.ProxyPath}, Reload: "restart", Planned: phase.ChangeRestart},
 		kubelet,
 	}}
+	if s.Has(TunnelFilterUnit) {
+		reads := []string{tunnelScriptPath, TunnelFilterUnit}
+		s.Units = append(s.Units, Unit{Name: TunnelFilter, Reads: reads, Reload: "restart", Planned: phase.ChangeRestart})
+	}
 	if s.Has(templates.SysctlPath) {
 		if s.Switches = []string{forwardsIPv4}; h.Cluster.Spec.Network.HasIPv6() {
 			s.Switches = append(s.Switches, forwardsIPv6)
@@ -183,4 +187,4 @@ func (h Host) joinedFiles(record string) map[string]string {
 
 // dispensable matches the items without which a host still boots into the cluster. An earlier release or
 // inventory may not have had them.
-var dispensable = regexp.MustCompile(`^(kubeadm|ctr|iptables)$|/(crictl\.yaml$|certs\.d/|NetworkManager/|udev/|needrestart/|logind\.conf\.d/|networkd\.conf\.d/|ha-install/)|/ha-install-proxy$|\.service\.d/.*ha-install`)
+var dispensable = regexp.MustCompile(`^(kubeadm|ctr|iptables)$|hainstall-tunnel|/(crictl\.yaml$|certs\.d/|NetworkManager/|udev/|needrestart/|logind\.conf\.d/|networkd\.conf\.d/|ha-install/)|/ha-install-proxy$|\.service\.d/.*ha-install`)

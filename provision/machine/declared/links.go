@@ -83,12 +83,13 @@ func (t Links) files(cni inventory.CNI) (files []templates.File) {
 	return files
 }
 
-// LinkSettingPaths returns the files for NetworkManager, networkd, udev and needrestart that a node may get. No restart is needed for them.
+// LinkSettingPaths returns the files for NetworkManager, networkd, udev, needrestart and the tunnel's filter that a node
+// may get. No pod notices a change of them.
 func LinkSettingPaths() (paths []string) {
 	for _, s := range linkSettings {
 		paths = append(paths, s.Path)
 	}
-	return append(paths, needrestartNode)
+	return append(paths, needrestartNode, tunnelScriptPath, TunnelFilterUnit)
 }
 
 func changedLinkSettings(changed []string) []linkSetting {

@@ -4,6 +4,7 @@ import (
 	"context"
 
 	"github.com/ha-install/ha-install/inventory"
+	"github.com/ha-install/ha-install/provision/machine/hostfiles"
 	"github.com/ha-install/ha-install/provision/machine/hostpkg"
 	"github.com/ha-install/ha-install/provision/machine/system"
 	"github.com/ha-install/ha-install/provision/remote/host"
@@ -46,7 +47,7 @@ func (h Host) likelyItems(ctx context.Context, q *look.Questions) []Item {
 func (h Host) NoteSteps(ctx context.Context, q *look.Questions) {
 	var sets []Set
 	if h.Role != inventory.RoleLoadBalancer {
-		sets = append(sets, h.Node([]host.File{{Path: templates.SysctlPath}}, true))
+		sets = append(sets, h.Node(append(hostfiles.FromTemplates(h.tunnelFiles()), host.File{Path: templates.SysctlPath}), true))
 	}
 	if files, err := h.BalancerFiles(templates.Balancer{CAPEM: []byte(unknown), Interface: unknown}); err == nil {
 		sets = append(sets, Balancer(files))

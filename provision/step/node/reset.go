@@ -5,6 +5,7 @@ import (
 
 	"github.com/ha-install/ha-install/inventory"
 	"github.com/ha-install/ha-install/provision/base/phase"
+	"github.com/ha-install/ha-install/provision/machine/declared"
 	"github.com/ha-install/ha-install/provision/machine/hostfiles"
 	"github.com/ha-install/ha-install/provision/machine/layout"
 	"github.com/ha-install/ha-install/provision/machine/system"
@@ -39,6 +40,9 @@ func Reset(k *Kit, ih inventory.Host) phase.Phase {
 			}
 			// Files saved by an upgrade belong to this cluster; the next must not reuse them.
 			if err := hostfiles.MoveAside(ctx, h, layout.PreUpgradeRoot); err != nil {
+				return err
+			}
+			if err := system.StopUnits(ctx, h, []string{"systemctl", "disable", "--now"}, declared.TunnelFilter); err != nil {
 				return err
 			}
 			// The next cluster may give the host another name, and other links.

@@ -41,6 +41,7 @@ func unitKinds() map[string]unitKind {
 		templates.RenewalTimer:         {needs: templates.RenewalUnits()[:2]},
 		templates.RenewalService:       {needs: templates.RenewalUnits()[:2]},
 		templates.ReceiveSocket:        {needs: templates.ReceiveUnits(), config: "/etc/systemd/system"},
+		"hainstall-tunnel.service":     {needs: []string{"/etc/systemd/system/hainstall-tunnel.service"}, config: "/usr/local/libexec"},
 		"systemd-modules-load.service": {from: "dpkg", config: "/etc/modules-load.d"},
 	}
 }
