@@ -83,6 +83,7 @@ func networkPolicies(t *testing.T) {
 		admit(t, client)
 		awaitAdmitted(t, url, client)
 	}
+	t.Run("the tunnel admits only Nodes", tunnelAdmitsOnlyNodes)
 	if !*long {
 		return
 	}
@@ -95,6 +96,16 @@ func networkPolicies(t *testing.T) {
 		power(t, "cp-3", true)
 		awaitFaultless(t, writeInventory(t, nil, nil), 4*time.Minute)
 	})
+}
+
+// tunnelAdmitsOnlyNodes sends from a balancer, which is no Node. The pods above have shown that the Nodes pass.
+func tunnelAdmitsOnlyNodes(t *testing.T) {
+	dropped := func() string { return shell(t, "w-1", "iptables -t security -v -S HA-INSTALL-TUNNEL | grep DROP") }
+	before := dropped()
+	shell(t, "lb-1", "bash -c 'echo >/dev/udp/"+addressOf(t, "w-1")+"/8472'")
+	if after := dropped(); after == before {
+		t.Errorf("w-1 has not dropped the packet: %s", after)
+	}
 }
 
 // lookupsUnderChurn: each pod that comes or goes makes every node rewrite its rules.
@@ -128,6 +139,7 @@ func policiesOffAndOn(t *testing.T) {
 		}
 	}
 	wantSaid(t, ha(t, "apply", writeInventory(t, nil, nil)), "does not enforce NetworkPolicies; it has 1")
+	wantSaid(t, ha(t, "status", writeInventory(t, nil, nil)), "nothing enforces them")
 	awaitAdmitted(t, url, "near far")
 	apply("enforce")
 	awaitAdmitted(t, url, "far")

@@ -13,6 +13,7 @@ import (
 
 	"github.com/ha-install/ha-install/inventory"
 	"github.com/ha-install/ha-install/provision/base/shell"
+	"github.com/ha-install/ha-install/provision/kube/netpolicy"
 	"github.com/ha-install/ha-install/provision/machine/kubehost"
 	"github.com/ha-install/ha-install/provision/machine/layout"
 	"github.com/ha-install/ha-install/provision/remote/host"
@@ -275,6 +276,12 @@ var causes = map[string]situation{
 	"pod-network": {threeMasters, func(o *Operator) func() {
 		o.World.PodsCut = []string{"cp-1", "w-1"}
 		return func() { o.World.PodsCut = nil }
+	}},
+	"policies-unenforced": {threeMasters, func(o *Operator) func() {
+		o.World.API.Remove("daemonsets", "kube-system", netpolicy.Name)
+		o.World.API.Remove("serviceaccounts", "kube-system", netpolicy.Name)
+		o.World.API.Set("networkpolicies", "default", "deny", kubeapi.Object{})
+		return func() { o.World.API.Remove("networkpolicies", "default", "deny") }
 	}},
 	"webhook-dead": object("validatingwebhookconfigurations", "left", admissionv1.ValidatingWebhookConfiguration{Webhooks: []admissionv1.ValidatingWebhook{{
 		Name: "a.example.com", Rules: make([]admissionv1.RuleWithOperations, 1),

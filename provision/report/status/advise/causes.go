@@ -63,7 +63,8 @@ func (c *diagnosis) causes() []facts.Cause {
 	if len(sure)+len(vague) == 0 && c.st.Quorum.State == quorum.NoQuorum { // every member runs, and yet no majority forms
 		sure = []facts.Cause{c.splitCause()}
 	}
-	return slices.Concat([]facts.Cause{}, c.inventoryCauses(), sure, c.cordonCauses(), c.extensionCauses(), vague, c.uncheckedCauses(), c.backupCauses())
+	return slices.Concat([]facts.Cause{}, c.inventoryCauses(), sure, c.cordonCauses(), c.extensionCauses(), vague,
+		c.uncheckedCauses(), c.backupCauses(), c.policyCauses())
 }
 
 // accessCauses precede those whose commands need the API.

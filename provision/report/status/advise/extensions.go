@@ -32,3 +32,10 @@ type extension interface {
 	String() string
 	Advice() (_ advice.Command, removes bool)
 }
+
+func (c *diagnosis) policyCauses() []facts.Cause {
+	if c.st.Unenforced == nil {
+		return nil
+	}
+	return []facts.Cause{*c.st.Unenforced}
+}

@@ -50,7 +50,8 @@ type Details struct {
 	Extensions     Extensions
 	Plugin         *Cause // what is wrong with the agents of the pod network
 	LacksKubeProxy bool
-	DecayErr       error // why it is not known whether the nodes can start pods
+	Unenforced     *Cause // set if the cluster has NetworkPolicies without effect
+	DecayErr       error  // why it is not known whether the nodes can start pods
 }
 
 // Running is an operation in progress, according to the host locks.

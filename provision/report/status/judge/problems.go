@@ -57,6 +57,9 @@ func Cluster(st *facts.Cluster) Verdict {
 	if st.Plugin != nil {
 		c.problem("%s", st.Plugin.Text)
 	}
+	if st.Unenforced != nil {
+		c.problem("%s", st.Unenforced.Text)
+	}
 	c.restarts()
 	c.declaration()
 	c.decay()

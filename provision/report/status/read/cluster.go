@@ -47,6 +47,7 @@ func Cluster(ctx context.Context, s *session.Session, began time.Time) facts.Clu
 			wg.Go(func() { st.Addons = addons.States(looking, known.client, withNetwork(s.Cluster)) })
 			wg.Go(func() { reading.API, _ = gatekeeper.ReadAPI(looking, known.client) }) // the hosts' files stand in
 			wg.Go(func() { st.Edits = editedConfigMaps(looking, known.client, configs) })
+			wg.Go(func() { st.Unenforced = known.unenforcedPolicies(looking, s.Cluster.Spec.Network.CNI) })
 			wg.Go(func() { st.LacksKubeProxy = known.lacksKubeProxy(looking, s.Cluster.Spec.Network.CNI) })
 			wg.Go(func() { known.findDecay(ctx, s, &st, &hosts) })
 			wg.Go(func() { st.Plugin = checkPlugin(looking, s.Cluster, known.client, restarts) })
