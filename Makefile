@@ -177,14 +177,14 @@ e2e: lab-program browser lab-up ## The quick suite in containers: an install, a 
 	@./test/suite.sh -timeout 45m ./test/e2e -run TestCluster
 
 # See test/e2e/suites_test.go. Each suite starts from any state of the lab, and may take an hour.
-SUITES := core lab network restarts sequences walks keys years failures recovery members five-masters installs hosts adopt layouts routed routed-dual-stack routed-ipv6 endpoint endpoint-modes dual-stack ipv6-only add-ipv6 cilium cilium-repairs to-cilium upgrades versions next upgrade-faults upgrade-kills lived-in causes sick log unattended declaration tenants application shapes maintenance addresses manual far far-verbs transfers weight weight-planned machines kernel defaults arm64 conformance settings
+SUITES := core lab network restarts sequences walks keys years failures recovery members five-masters installs hosts adopt layouts routed routed-dual-stack routed-ipv6 endpoint endpoint-modes dual-stack ipv6-only add-ipv6 cilium cilium-repairs to-cilium upgrades versions released upgrade-faults upgrade-kills lived-in causes sick log unattended declaration tenants application shapes maintenance addresses manual far far-verbs transfers weight weight-planned machines kernel defaults arm64 conformance settings
 SOFTWARE_members := -distribution bookworm -distribution noble -distribution trixie
 SOFTWARE_maintenance := $(SOFTWARE_members)
 SOFTWARE_addresses := -cilium
 SOFTWARE_hosts := -tested 3
-SOFTWARE_adopt := -tested 3
+SOFTWARE_adopt := -tested 4
 SOFTWARE_upgrades := -tested 2
-SOFTWARE_versions := -tested 3 -k8s first-patch -k8s newest
+SOFTWARE_versions := -tested 4 -k8s earlier-patch -k8s newest
 SOFTWARE_upgrade-faults := -tested 2
 SOFTWARE_upgrade-kills := -tested 2
 SOFTWARE_routed := -tested 2
@@ -193,18 +193,18 @@ SOFTWARE_dual-stack := -tested 2
 SOFTWARE_routed-dual-stack := -tested 2
 SOFTWARE_cilium := -tested 2 -cilium
 SOFTWARE_cilium-repairs := -cilium
-SOFTWARE_next := -k8s next
+SOFTWARE_released := -tested 2 -released
 SOFTWARE_to-cilium := -cilium
-SOFTWARE_tenants := -tested 2
+SOFTWARE_tenants := -tested 2 -released
 SOFTWARE_application := -tested 2 -application
 SOFTWARE_shapes := -tested 2 -application
 SOFTWARE_years := -tested 3
 SOFTWARE_far-verbs := -tested 2
-SOFTWARE_transfers := -tested 2
+SOFTWARE_transfers := -tested 3
 SOFTWARE_kernel := -tested 2
 SOFTWARE_arm64 := -arm64
 SOFTWARE_conformance := -conformance
-SOFTWARE_settings := -tested 3 -k8s next
+SOFTWARE_settings := -tested 4
 
 e2e-long: lab-program browser lab-up tenants ## Every long suite in turn; SUITES="upgrades tenants" selects some
 	@$(MAKE) --no-print-directory -k -j1 $(addprefix suite-,$(SUITES))
@@ -258,14 +258,15 @@ conformance-upstream: lab-deps lab-program ## The conformance suite, with upstre
 	go run ./test/lab/software -conformance
 	HA_INSTALL_LAB_SOFTWARE=upstream ./test/suite.sh -timeout 3h ./test/e2e -suite conformance -focus '$(or $(FOCUS),.)' -run TestCluster
 
-patches: program ## Write the releases of Kubernetes and of Go that are newer than ours to bin/patches.md; needs internet
+patches: program ## Write the releases that are newer than our pins to bin/patches.md; needs internet
 	@./test/deps.sh patches
 	set -o pipefail; bin/ha-install versions -o json | \
 		jq -r '.upstream[] | select(.newest and .newest != .tested) | "- [ ] Kubernetes \(.newest); tested is \(.tested // "no release of that minor")"' | tee bin/patches.md
 	set -o pipefail; ./test/go-patch.sh | tee -a bin/patches.md
+	set -o pipefail; go run ./test/tool/patches | tee -a bin/patches.md
 
 bench: lab-program lab-up ## Side by side with kubeadm by hand, in one run
-	go run ./test/lab/software -tested 3
+	go run ./test/lab/software -tested 3 -released
 	go run ./test/bench
 
 clean: ## Remove what was built in the checkout

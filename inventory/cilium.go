@@ -10,7 +10,7 @@ import (
 )
 
 // DefaultCiliumVersion is the release whose chart and images are pinned.
-const DefaultCiliumVersion = ciliumMinor + ".5"
+const DefaultCiliumVersion = ciliumMinor + ".6"
 
 // ciliumMinor is the one whose chart values ha-install knows.
 const ciliumMinor = "1.20"
@@ -18,7 +18,7 @@ const ciliumMinor = "1.20"
 // Cilium holds the settings of that pod network.
 type Cilium struct {
 	// A patch of Cilium 1.20, such as 1.20.4. Only the default's sums are pinned. Default: that of the
-	// bundle, or else 1.20.5.
+	// bundle, or else 1.20.6.
 	Version string `json:"version,omitempty"`
 	// Whether Cilium does the work of kube-proxy, which is then not installed. Default: false.
 	KubeProxyReplacement bool `json:"kubeProxyReplacement,omitempty"`

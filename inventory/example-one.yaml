@@ -10,7 +10,7 @@ metadata:
 
 spec:
   kubernetes:
-    version: v1.37.3
+    version: v1.38.0
 
   # Each node has a balancer of its own, so the API needs no further address.
   loadBalancer:

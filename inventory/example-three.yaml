@@ -10,7 +10,7 @@ metadata:
 
 spec:
   kubernetes:
-    version: v1.37.3
+    version: v1.38.0
 
   # An unused IP address in the machines' network. keepalived moves it between them.
   endpoint:

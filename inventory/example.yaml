@@ -15,7 +15,7 @@ metadata:
 
 spec:
   kubernetes:
-    version: v1.37.3 # 1.33 or later
+    version: v1.38.0 # 1.33 or later
 
   # Where clients and kubelets find the API: an unused IP address
   # (keepalived moves it between the load balancers), or a DNS name.

@@ -9,12 +9,12 @@ import (
 
 // TestedVersions are the releases of Kubernetes that the suite ran with, oldest first.
 // .github/CONTRIBUTING.md lists all that a new minor changes. A new patch changes nothing.
-var TestedVersions = []string{"v1.35.12", "v1.36.8", "v1.37.3"}
+var TestedVersions = []string{"v1.35.12", "v1.36.8", "v1.37.4", "v1.38.0"}
 
 // oldestMinor does not follow TestedVersions: a cluster that works must go on working.
 const oldestMinor = 33
 
-// NewestTestedMinor is 37 if the last of TestedVersions is v1.37.3.
+// NewestTestedMinor is 38 if the last of TestedVersions is v1.38.0.
 func NewestTestedMinor() int {
 	return int(version.MustParseSemantic(TestedVersions[len(TestedVersions)-1]).Minor())
 }

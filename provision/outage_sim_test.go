@@ -140,6 +140,7 @@ func TestAnOnlyMasterPassesTwoMinorsAndTheEtcdStep(t *testing.T) {
 	start, newest := startFor(t, "upgrade", c), scenario.WithEtcd37(t, c, dir, "3.6.18-0")
 	fakeclock.Run(t, func(t *testing.T) {
 		w := start.SlowWorld(t, newest)
+		w.Host("cp-1").Images["registry.k8s.io/etcd:"+sim.OldEtcd] = "sha256:0" // the minor on the way brings that etcd
 		verb := upgrade.Workflow(upgrade.Options{Backup: scenario.BackupsIn(w), Via: []string{filepath.Join(dir, "bundle.tar")}})
 		w.MayLoseQuorum, verb.Outage = true, &session.Outage{}
 		err := runIn(t.Context(), w, newest, dir, verb, nil)

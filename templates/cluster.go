@@ -48,14 +48,3 @@ func pauseImage(c *inventory.Cluster, bundled []string) (string, error) {
 	}
 	return repository + "/pause:" + tag, nil
 }
-
-// EtcdTag returns the tag that replaces kubeadm's etcd for a Kubernetes release, or "".
-//
-// kubeadm 1.37 names etcd 3.7.0. Before 3.7.3, etcd sends each batch of raft messages in reverse
-// order (raftNode.processMessages). A follower rejects entries that arrive early.
-func EtcdTag(kubernetes string) string {
-	if strings.HasPrefix(kubernetes, "v1.37.") {
-		return "3.7.3-0"
-	}
-	return ""
-}

@@ -29,6 +29,7 @@ jobs:
           persist-credentials: false
       - run: make patches
       - name: Propose them in one issue
+        if: ${{ !cancelled() }} # one registry that fails must not hide the others
         run: |
           [ -s bin/patches.md ] || exit 0
           open=$(gh issue list --search "in:title $TITLE" --app github-actions --json number --jq '.[0].number // empty')
@@ -39,4 +40,4 @@ jobs:
           fi
         env:
           GH_TOKEN: ${{ github.token }}
-          TITLE: Test the new releases of Kubernetes and Go
+          TITLE: Test the releases that are newer than our pins

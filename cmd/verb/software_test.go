@@ -35,7 +35,7 @@ func TestSoftwareCheckReportsEveryMismatch(t *testing.T) {
 		t.Fatal(err)
 	}
 	for _, want := range []string{"kubeadm v1.37.99 amd64 unsigned", "kubelet v1.37.99 arm64 missing", "kubelet v1.37.99 amd64 ok", "packages for debian 12 arm64 ok",
-		"runc " + upstream.Runc + " arm64 wrong-signature", upstream.FlannelImage + " amd64 differs", "registry.k8s.io/pause:3.10.99 amd64 ok"} {
+		"runc " + upstream.Runc + " arm64 wrong-signature", upstream.FlannelImage + " amd64 ok", "registry.k8s.io/pause:3.10.99 amd64 ok"} {
 		if !slices.ContainsFunc(report.Downloads, func(c upstream.Checked) bool { return c.Name+" "+c.Arch+" "+c.Status == want }) {
 			t.Errorf("no %q in %+v", want, report)
 		}

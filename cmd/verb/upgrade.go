@@ -87,11 +87,11 @@ func newUpgrade() *cobra.Command {
 		Long:  upgradeHelp + "\n\n" + cli.InterruptHelp + "\n\n" + progress.EventHelp,
 		Example: `  ha-install upgrade --plan inventory.yaml
   ha-install upgrade inventory.yaml
-  ha-install upgrade --to 1.37 inventory.yaml
-  ha-install upgrade --to v1.37.3 --bundle v1.37.3.tar --via v1.36.8.tar inventory.yaml
+  ha-install upgrade --to 1.38 inventory.yaml
+  ha-install upgrade --to v1.38.0 --bundle v1.38.0.tar --via v1.37.4.tar inventory.yaml
   ha-install upgrade --group canary inventory.yaml
-  ha-install upgrade --reversible --to 1.37 inventory.yaml
-  ha-install upgrade --to v1.37.3 --bundle ha-install-bundle-v1.37.3-amd64.tar inventory.yaml`,
+  ha-install upgrade --reversible --to 1.38 inventory.yaml
+  ha-install upgrade --to v1.38.0 --bundle ha-install-bundle-v1.38.0-amd64.tar inventory.yaml`,
 	})
 	flags.add(c)
 	c.Flags().BoolVar(&flags.reversible, "reversible", false, "emulate the old minor version, until upgrade finalize or upgrade back")
@@ -99,7 +99,7 @@ func newUpgrade() *cobra.Command {
 	_ = c.MarkFlagFilename("via", "tar") // cannot fail: the flag exists
 	c.RunE = flags.upgrade
 	c.AddCommand(
-		newUpgradeStep(upgrade.Finalize, "Complete a reversible upgrade", finalizeHelp, "  ha-install upgrade finalize --to v1.37.3 inventory.yaml"),
+		newUpgradeStep(upgrade.Finalize, "Complete a reversible upgrade", finalizeHelp, "  ha-install upgrade finalize --to v1.38.0 inventory.yaml"),
 		newUpgradeStep(upgrade.Back, "Take a reversible upgrade back", backHelp, "  ha-install upgrade back inventory.yaml"),
 	)
 	return c
@@ -120,7 +120,7 @@ func newUpgradeStep(step upgrade.Step, short, help, example string) *cobra.Comma
 func (f *upgradeFlags) add(c *cobra.Command) {
 	f.task.Add(c)
 	flags := c.Flags()
-	flags.StringVar(&f.to, "to", "", "the target version, instead of the inventory's: v1.37.3; without a bundle also 1.37 or stable")
+	flags.StringVar(&f.to, "to", "", "the target version, instead of the inventory's: v1.38.0; without a bundle also 1.38 or stable")
 	flags.StringVar(&f.bundle, "bundle", "", "the bundle of that version, instead of the inventory's")
 	_ = c.MarkFlagFilename("bundle", "tar") // cannot fail: the flag exists
 	flags.StringVar(&f.before, "before-host", "", "program to run with each host's name before the host is upgraded")
@@ -292,7 +292,7 @@ func resolveTarget(ctx context.Context, s *session.Session, c upstream.Choice) (
 		return string(c), nil
 	}
 	if source := s.Cluster.Spec.Software.Source; source != inventory.SourceUpstream {
-		return "", &exitcode.UsageError{Err: fmt.Errorf("--to: %q is not the version of a release, like v1.37.3, which software source %s needs", c, source)}
+		return "", &exitcode.UsageError{Err: fmt.Errorf("--to: %q is not the version of a release, like v1.38.0, which software source %s needs", c, source)}
 	}
 	fetcher, err := inputs.Upstream(s)
 	if err != nil {

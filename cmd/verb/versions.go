@@ -74,6 +74,7 @@ changes its meaning, not for new fields.
            possible; mixed: an upgrade was interrupted; refused: the upgrade is not
            allowed, see problems; unknown: some versions could not be read
   summary  the last line; next is the verb to run: upgrade or apply
+  warnings the versions of etcd that are known to lose data, and what to run
   offer    kubernetes is the inventory's version; pods and programs are the
            bundle's versions by name
   hosts    ssh is "ok" or the connection error; pods are the static pods' image

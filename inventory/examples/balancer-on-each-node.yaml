@@ -6,7 +6,7 @@ metadata:
   name: balancer-on-each-node
 spec:
   kubernetes:
-    version: v1.37.3
+    version: v1.38.0
   loadBalancer:
     mode: local
     dnsName: k8s.example.com # optional, for people: one record for each control plane host

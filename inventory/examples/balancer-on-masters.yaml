@@ -6,7 +6,7 @@ metadata:
   name: balancer-on-masters
 spec:
   kubernetes:
-    version: v1.37.3
+    version: v1.38.0
   endpoint:
     host: 192.0.2.10 # port 8443: the API servers themselves have 6443
   loadBalancer:
@@ -19,4 +19,4 @@ spec:
     - {name: cp-3, address: 192.0.2.13, role: control-plane}
     - {name: worker-1, address: 192.0.2.31, role: worker}
   software:
-    bundle: ha-install-bundle-v1.37.3-amd64.tar
+    bundle: ha-install-bundle-v1.38.0-amd64.tar

@@ -5,7 +5,7 @@ metadata:
   name: dual-stack
 spec:
   kubernetes:
-    version: v1.37.3
+    version: v1.38.0
   endpoint:
     host: 192.0.2.10
   loadBalancer:

@@ -5,7 +5,7 @@ metadata:
   name: external-balancer
 spec:
   kubernetes:
-    version: v1.37.3
+    version: v1.38.0
   endpoint:
     host: k8s.example.com
     port: 443
@@ -18,4 +18,4 @@ spec:
     - {name: cp-2, address: 192.0.2.12, role: control-plane}
     - {name: cp-3, address: 192.0.2.13, role: control-plane}
   software:
-    bundle: ha-install-bundle-v1.37.3-amd64.tar
+    bundle: ha-install-bundle-v1.38.0-amd64.tar

@@ -7,7 +7,7 @@ metadata:
   name: prod
 spec:
   kubernetes:
-    version: v1.37.3
+    version: v1.38.0
   endpoint:
     host: 10.0.0.10 # the virtual IP; clients connect to port 8443
   loadBalancer:

@@ -8,7 +8,7 @@ metadata:
   name: trial
 spec:
   kubernetes:
-    version: v1.37.3
+    version: v1.38.0
   endpoint:
     host: k8s.trial.example.com
   loadBalancer:

@@ -21,7 +21,19 @@ import (
 
 // Image is the pod network's image. The plugin binary, `flannel`, and
 // the conflist lie on the hosts already.
-const Image = "ghcr.io/flannel-io/flannel:v0.28.10"
+const Image = repository + "v0.29.0"
+
+const repository = "ghcr.io/flannel-io/flannel:"
+
+// imageAmong prefers a bundle's flannel. The bundle may be older than this program, and its hosts may reach no registry.
+func imageAmong(bundled []string) string {
+	for _, image := range bundled {
+		if strings.HasPrefix(image, repository) {
+			return image
+		}
+	}
+	return Image
+}
 
 const (
 	name = "kube-flannel"
@@ -41,8 +53,8 @@ const (
 )
 
 // Manifests returns the manifests of the embedded pod network as YAML documents,
-// in the order in which they are applied.
-func Manifests(c *inventory.Cluster) ([]byte, error) {
+// in the order in which they are applied. bundled are the bundle's images, if any.
+func Manifests(c *inventory.Cluster, bundled ...string) ([]byte, error) {
 	config, err := networkOf(c)
 	if err != nil {
 		return nil, err
@@ -72,7 +84,7 @@ func Manifests(c *inventory.Cluster) ([]byte, error) {
 			ObjectMeta: meta,
 			Data:       map[string]string{ConfigKey: config},
 		},
-		daemonSet(c, meta),
+		daemonSet(c, meta, imageAmong(bundled)),
 	}
 	docs := make([]map[string]any, 0, len(objects))
 	for _, o := range objects {
@@ -146,7 +158,7 @@ func clusterRole(meta metav1.ObjectMeta) *rbacv1.ClusterRole {
 	}
 }
 
-func daemonSet(c *inventory.Cluster, meta metav1.ObjectMeta) *appsv1.DaemonSet {
+func daemonSet(c *inventory.Cluster, meta metav1.ObjectMeta, image string) *appsv1.DaemonSet {
 	return &appsv1.DaemonSet{
 		TypeMeta:   metav1.TypeMeta{APIVersion: appsv1.SchemeGroupVersion.String(), Kind: "DaemonSet"},
 		ObjectMeta: meta,
@@ -154,13 +166,13 @@ func daemonSet(c *inventory.Cluster, meta metav1.ObjectMeta) *appsv1.DaemonSet {
 			Selector: &metav1.LabelSelector{MatchLabels: labels()},
 			Template: corev1.PodTemplateSpec{
 				ObjectMeta: metav1.ObjectMeta{Labels: labels()},
-				Spec:       pod(c),
+				Spec:       pod(c, image),
 			},
 		},
 	}
 }
 
-func pod(c *inventory.Cluster) corev1.PodSpec {
+func pod(c *inventory.Cluster, image string) corev1.PodSpec {
 	hostPath := func(name, path string, kind corev1.HostPathType) corev1.Volume {
 		source := &corev1.HostPathVolumeSource{Path: path, Type: ptr.To(kind)}
 		return corev1.Volume{Name: name, VolumeSource: corev1.VolumeSource{HostPath: source}}
@@ -173,7 +185,7 @@ func pod(c *inventory.Cluster) corev1.PodSpec {
 		// The network comes before the node is ready, on every node.
 		Tolerations:  []corev1.Toleration{{Operator: corev1.TolerationOpExists, Effect: corev1.TaintEffectNoSchedule}, {Operator: corev1.TolerationOpExists, Effect: corev1.TaintEffectNoExecute}},
 		NodeSelector: map[string]string{corev1.LabelOSStable: "linux"},
-		Containers:   []corev1.Container{container(c)},
+		Containers:   []corev1.Container{container(c, image)},
 		Volumes: []corev1.Volume{
 			hostPath("run", "/run/flannel", corev1.HostPathDirectoryOrCreate),
 			hostPath("xtables-lock", "/run/xtables.lock", corev1.HostPathFileOrCreate),
@@ -195,13 +207,13 @@ func args(network inventory.Network) []string {
 	return all
 }
 
-func container(c *inventory.Cluster) corev1.Container {
+func container(c *inventory.Cluster, image string) corev1.Container {
 	field := func(name, path string) corev1.EnvVar {
 		return corev1.EnvVar{Name: name, ValueFrom: &corev1.EnvVarSource{FieldRef: &corev1.ObjectFieldSelector{FieldPath: path}}}
 	}
 	return corev1.Container{
 		Name:    name,
-		Image:   Image,
+		Image:   image,
 		Command: []string{"/opt/bin/flanneld"},
 		Args:    args(c.Spec.Network),
 		Env: []corev1.EnvVar{

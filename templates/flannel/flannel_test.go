@@ -25,7 +25,7 @@ func TestHostGWWithoutIPv4GetsItsPublicAddress(t *testing.T) {
 	c := clusters.Containers()
 	c.Spec.Network.CNI.Backend = inventory.CNIBackendHostGW
 	c.Spec.Network.PodCIDR, c.Spec.Network.ServiceCIDR = "2001:db8:1::/56", "2001:db8:2::/112"
-	if got := container(c).Args; !slices.Contains(got, "--public-ip=$(HOST_IP)") {
+	if got := container(c, Image).Args; !slices.Contains(got, "--public-ip=$(HOST_IP)") {
 		t.Errorf("flannel exits with %q", got)
 	}
 }

@@ -16,7 +16,6 @@ import (
 
 	"github.com/ha-install/ha-install/inventory"
 	"github.com/ha-install/ha-install/templates"
-	"github.com/ha-install/ha-install/templates/fields"
 	"github.com/ha-install/ha-install/templates/internal/memo"
 	"github.com/ha-install/ha-install/templates/timing"
 )
@@ -30,11 +29,11 @@ const (
 	etcdQuota = "8589934592"
 )
 
-func clusterConfiguration(c *inventory.Cluster, etcdArgs ...v1beta4.Arg) (map[string]any, error) {
+func clusterConfiguration(c *inventory.Cluster, o Init) (map[string]any, error) {
 	if _, err := templates.Release(c); err != nil {
 		return nil, err
 	}
-	doc := ownClusterConfiguration(c, etcdArgs)
+	doc := ownClusterConfiguration(c, o)
 	raw, err := withoutEmptySections(doc, c.Spec.Kubeadm.ClusterConfiguration)
 	if err != nil {
 		return nil, err
@@ -46,7 +45,7 @@ func clusterConfiguration(c *inventory.Cluster, etcdArgs ...v1beta4.Arg) (map[st
 }
 
 // ownClusterConfiguration has the installer's settings, without the inventory's raw fields.
-func ownClusterConfiguration(c *inventory.Cluster, etcdArgs []v1beta4.Arg) *v1beta4.ClusterConfiguration {
+func ownClusterConfiguration(c *inventory.Cluster, o Init) *v1beta4.ClusterConfiguration {
 	doc := &v1beta4.ClusterConfiguration{
 		TypeMeta:             typeMeta("ClusterConfiguration"),
 		ClusterName:          c.Metadata.Name,
@@ -70,10 +69,8 @@ func ownClusterConfiguration(c *inventory.Cluster, etcdArgs []v1beta4.Arg) *v1be
 	if c.Spec.Failover == inventory.FailoverFast {
 		shortenTimeouts(c, doc)
 	}
-	doc.Etcd.Local.ExtraArgs = append(doc.Etcd.Local.ExtraArgs, etcdArgs...)
-	if c.Spec.Software.Source != inventory.SourceInstalled { // such hosts may have only kubeadm's images
-		doc.Etcd.Local.ImageTag = templates.EtcdTag(c.Spec.Kubernetes.Version)
-	}
+	doc.Etcd.Local.ExtraArgs = append(doc.Etcd.Local.ExtraArgs, o.etcdArgs()...)
+	doc.Etcd.Local.ImageTag = o.EtcdTag
 	return doc
 }
 
@@ -168,9 +165,7 @@ func kubeletConfiguration(c *inventory.Cluster) (map[string]any, error) {
 		// A kubelet does not start with both kinds.
 		doc.ShutdownGracePeriod, doc.ShutdownGracePeriodCriticalPods = metav1.Duration{}, metav1.Duration{}
 	}
-	linked, newer := splitKubeletFields(c.Spec.Kubeadm.KubeletConfiguration)
-	merged, err := mergeRaw("spec.kubeadm.kubeletConfiguration", doc, linked)
-	merged = fields.Merge(merged, newer)
+	merged, err := mergeRaw("spec.kubeadm.kubeletConfiguration", doc, c.Spec.Kubeadm.KubeletConfiguration)
 	for _, field := range KubeletFieldsTooNew(c) {
 		delete(merged, field) // kubeadm would drop it, and it would seem unapplied forever
 	}

@@ -40,6 +40,8 @@ type Init struct {
 	// "cp-1=https://198.51.100.21:2380,...", itself included. Empty: kubeadm's
 	// own, which names only the host itself.
 	InitialCluster string
+	// EtcdTag replaces the tag of kubeadm's etcd, unless it is empty or the inventory names one.
+	EtcdTag string
 	// Unpatched is for a host that lacks PatchFiles.
 	Unpatched bool
 }
@@ -70,7 +72,7 @@ func InitDocuments(c *inventory.Cluster, h inventory.Host, o Init) ([]byte, erro
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w", h.Name, err)
 	}
-	shared, err := sharedDocuments(c, o.etcdArgs()...)
+	shared, err := sharedDocuments(c, o)
 	if err != nil {
 		return nil, err
 	}
@@ -94,9 +96,14 @@ func JoinDocuments(c *inventory.Cluster, h inventory.Host, j Join) ([]byte, erro
 }
 
 // ClusterConfiguration returns the document that kubeadm keeps in the
-// kubeadm-config ConfigMap, alone and not yet defaulted.
+// kubeadm-config ConfigMap, alone and not yet defaulted. It lacks Init.EtcdTag, which the software decides.
 func ClusterConfiguration(c *inventory.Cluster, etcdExisting bool) ([]byte, error) {
-	doc, err := clusterConfiguration(c, etcdState(etcdExisting)...)
+	return Init{EtcdExisting: etcdExisting}.ClusterConfiguration(c)
+}
+
+// ClusterConfiguration is the function of that name, with all options.
+func (o Init) ClusterConfiguration(c *inventory.Cluster) ([]byte, error) {
+	doc, err := clusterConfiguration(c, o)
 	if err != nil {
 		return nil, err
 	}
@@ -113,8 +120,8 @@ func KubeletConfiguration(c *inventory.Cluster) ([]byte, error) {
 }
 
 // sharedDocuments are those that are equal on every master.
-func sharedDocuments(c *inventory.Cluster, etcdArgs ...v1beta4.Arg) ([]map[string]any, error) {
-	cluster, err := clusterConfiguration(c, etcdArgs...)
+func sharedDocuments(c *inventory.Cluster, o Init) ([]map[string]any, error) {
+	cluster, err := clusterConfiguration(c, o)
 	if err != nil {
 		return nil, err
 	}

@@ -137,10 +137,6 @@ var components = memo.Of(func(input []byte) ([]byte, error) {
 })
 
 func deriveComponent(documents []byte, group string) ([]byte, error) {
-	documents, newer, err := cutNewerFields(documents)
-	if err != nil {
-		return nil, err
-	}
 	config, err := load(documents)
 	if err != nil {
 		return nil, err
@@ -148,9 +144,6 @@ func deriveComponent(documents []byte, group string) ([]byte, error) {
 	document, err := config.ComponentConfigs[group].Marshal()
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w", group, err)
-	}
-	if group == KubeletGroup {
-		document = append(document, newer...)
 	}
 	return document, nil
 }

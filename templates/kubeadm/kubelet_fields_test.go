@@ -9,7 +9,7 @@ import (
 	"github.com/ha-install/ha-install/test/helper/clusters"
 )
 
-func TestAFieldThatIsNewerThanTheLibrary(t *testing.T) {
+func TestAFieldThatIsNewerThanTheCluster(t *testing.T) {
 	const field = "clientCertificateKeyAlgorithm"
 	for release, has := range map[string]bool{"v1.37.3": false, "v1.38.0": true} {
 		c := clusters.Prod()

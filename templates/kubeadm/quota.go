@@ -26,7 +26,7 @@ func EtcdElectionTimeout(c *inventory.Cluster) (time.Duration, error) {
 }
 
 func etcdNumber(c *inventory.Cluster, flag string, otherwise int64) (int64, error) {
-	doc, err := clusterConfiguration(c)
+	doc, err := clusterConfiguration(c, Init{})
 	if err != nil {
 		return 0, err
 	}

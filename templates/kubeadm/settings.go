@@ -29,12 +29,12 @@ func ExtraSANs(c *inventory.Cluster) []string {
 // ControlPlaneSettings extracts the settings of the control plane components from kubeadm's documents
 // or ConfigMap. It normalizes them like ComparableConfiguration and omits the SANs.
 func ControlPlaneSettings(documents []byte) ([]byte, error) {
-	settings, _, err := controlPlaneSettings(documents)
+	settings, _, err := controlPlaneSettings(documents, false)
 	return settings, err
 }
 
 // controlPlaneSettings is like ControlPlaneSettings, and also returns the SANs.
-func controlPlaneSettings(documents []byte) (settings []byte, names []string, err error) {
+func controlPlaneSettings(documents []byte, withoutOwnEtcdTag bool) (settings []byte, names []string, err error) {
 	byKind, err := util.SplitConfigDocuments(documents)
 	if err != nil {
 		return nil, nil, err
@@ -51,18 +51,24 @@ func controlPlaneSettings(documents []byte) (settings []byte, names []string, er
 	if etcd := doc.Etcd.Local; etcd != nil { // the flag is absent while the first member is alone
 		etcd.ExtraArgs = slices.DeleteFunc(etcd.ExtraArgs, func(arg v1beta4.Arg) bool { return arg.Name == "initial-cluster-state" })
 	}
+	if withoutOwnEtcdTag {
+		if choice, err := EtcdIn(documents); err == nil && choice.IsOwn() {
+			doc.Etcd.Local.ImageTag = ""
+		}
+	}
 	settings, err = yaml.Marshal(doc)
 	return settings, names, err
 }
 
 // MatchesDocuments reports whether the running ClusterConfiguration matches the documents. It
-// may have fewer SANs, because removing a master drops its names.
+// may have fewer SANs, because removing a master drops its names. It may have another
+// etcd of ours, because a master that joins gets that of the newest software.
 func MatchesDocuments(documents, running []byte) (bool, error) {
-	of, given, err := controlPlaneSettings(documents)
+	of, given, err := controlPlaneSettings(documents, true)
 	if err != nil {
 		return false, err
 	}
-	is, names, err := controlPlaneSettings(running)
+	is, names, err := controlPlaneSettings(running, true)
 	foreign := slices.ContainsFunc(names, func(name string) bool { return !slices.Contains(given, name) })
 	return !foreign && bytes.Equal(of, is), err
 }

@@ -40,10 +40,9 @@ var reserved = []struct {
 // *multierror.Error. It works even on an otherwise invalid inventory.
 func CheckFields(c *inventory.Cluster) error {
 	own := c.Spec.Kubeadm
-	kubelet, _ := splitKubeletFields(own.KubeletConfiguration)
 	return multierror.Append(nil, nonNil(
 		fields.Strict("spec.kubeadm.clusterConfiguration", own.ClusterConfiguration, &v1beta4.ClusterConfiguration{}),
-		fields.Strict("spec.kubeadm.kubeletConfiguration", kubelet, &kubeletv1beta1.KubeletConfiguration{}),
+		fields.Strict("spec.kubeadm.kubeletConfiguration", own.KubeletConfiguration, &kubeletv1beta1.KubeletConfiguration{}),
 		fields.Strict("spec.kubeadm.kubeProxyConfiguration", own.KubeProxyConfiguration, &kubeproxyv1alpha1.KubeProxyConfiguration{}),
 	)...).ErrorOrNil()
 }
@@ -55,7 +54,7 @@ func Validate(c *inventory.Cluster) error {
 		// Nearly everything depends on it.
 		return multierror.Append(nil, err)
 	}
-	_, cluster := clusterConfiguration(c)
+	_, cluster := clusterConfiguration(c, Init{})
 	_, kubelet := kubeletConfiguration(c)
 	_, proxy := kubeProxyConfiguration(c)
 	_, containerd := templates.ContainerdConfig(c)
@@ -111,9 +110,6 @@ func checkReserved(c *inventory.Cluster) []error {
 func validateInit(c *inventory.Cluster, h inventory.Host, o Init) error {
 	docs, err := InitDocuments(c, h, o)
 	if err != nil {
-		return err
-	}
-	if docs, _, err = cutNewerFields(docs); err != nil {
 		return err
 	}
 	if docs, err = withoutRemovedGates(docs); err != nil {

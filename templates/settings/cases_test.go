@@ -8,11 +8,10 @@ import (
 	"testing"
 
 	"github.com/ha-install/ha-install/inventory"
-	"github.com/ha-install/ha-install/test/lab"
 )
 
-// releases are those of the lab's bundles, newest first, and then the next minor.
-var releases = append(slices.SortedFunc(slices.Values(inventory.TestedVersions), func(a, b string) int { return cmp.Compare(b, a) }), lab.NextVersion)
+// releases are those of the lab's bundles, newest first.
+var releases = slices.SortedFunc(slices.Values(inventory.TestedVersions), func(a, b string) int { return cmp.Compare(b, a) })
 
 // setup is what an inventory sets. Flags are NAME=VALUE, separated by white space.
 type setup struct {

@@ -8,7 +8,7 @@ import (
 	"k8s.io/apimachinery/pkg/util/version"
 )
 
-// catalogs are recorded from the real programs, one for each tested minor and the next:
+// catalogs are recorded from the real programs, one for each tested minor:
 //
 //	go test -tags e2e ./templates/settings -run Catalog -long -record
 //

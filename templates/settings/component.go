@@ -42,7 +42,7 @@ type component struct {
 
 func (k *checker) component(p program, s section) *component {
 	c := &component{checker: k, program: p, args: s.ExtraArgs, written: k.cluster.Spec.Kubeadm.ExtraArgs(p.field), volumes: s.ExtraVolumes}
-	if k.catalog != nil && (s.ImageTag == "" || s.ImageTag == templates.EtcdTag(k.cluster.Spec.Kubernetes.Version)) {
+	if k.catalog != nil && (s.ImageTag == "" || templates.IsOwnEtcdTag(k.cluster.Spec.Kubernetes.Version, s.ImageTag)) {
 		c.flags = k.catalog.Flags[p.name]
 	}
 	if p.name != etcd.name { // Kubernetes reads _ as - (WordSepNormalizeFunc)

@@ -38,7 +38,8 @@ var containerdTop = keysOf(map[tomlValue]string{
 
 var criPlugins = map[string]tomlKeys{
 	imagesPlugin: keysOf(map[tomlValue]string{
-		tomlBool:     "disable_snapshot_annotations discard_unpacked_layers image_pull_with_sync_fs use_local_image_pull",
+		tomlBool: `disable_snapshot_annotations discard_unpacked_layers image_pull_with_sync_fs use_local_image_pull
+			enforce_local_pull_destination_policy`,
 		tomlInt:      "max_concurrent_downloads concurrent_layer_fetch_buffer stats_collect_period",
 		tomlText:     "snapshotter sandbox_image",
 		tomlDuration: "image_pull_progress_timeout",

@@ -84,7 +84,7 @@ func kubeletRules(d *kubeletv1beta1.KubeletConfiguration) []kubeletRule {
 	}
 }
 
-// keyRules read the inventory, because these fields are newer than the library's type.
+// keyRules read the inventory, because the documents of an older minor leave these fields out.
 func keyRules(c *inventory.Cluster, d *kubeletv1beta1.KubeletConfiguration) (rules []kubeletRule) {
 	const client, server = "clientCertificateKeyAlgorithm", "serverCertificateKeyAlgorithm"
 	given := c.Spec.Kubeadm.KubeletConfiguration

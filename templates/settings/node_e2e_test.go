@@ -101,7 +101,7 @@ func (n *node) configure(t *testing.T, s setup) {
 	c := s.parse(t, n.release)
 	files, err := templates.HostFiles(c, c.Spec.Hosts[0])
 	must(t, err)
-	documents, err := kubeadm.InitDocuments(c, c.Spec.Hosts[0], kubeadm.Init{Unpatched: true})
+	documents, err := kubeadm.InitDocuments(c, c.Spec.Hosts[0], kubeadm.Init{Unpatched: true, EtcdTag: templates.EtcdTag(n.release)})
 	must(t, err)
 	for _, f := range append(files, templates.EncryptionFile(templates.EncryptionConfig([32]byte{1})), templates.File{Path: "/init.yaml", Content: documents}) {
 		n.put(t, f)

@@ -5,6 +5,7 @@ package settings
 
 import (
 	"slices"
+	"strings"
 
 	"k8s.io/apimachinery/pkg/util/version"
 	"sigs.k8s.io/yaml"
@@ -36,6 +37,10 @@ func Check(c *inventory.Cluster) (refused, warnings []inventory.Issue) {
 	k.forAllNodes(k.kubelet, k.consistentKubeletFields)
 	k.eachKubeletFlag(k.consistentKubeletFlag)
 	k.rawFields()
+	if strings.HasPrefix(doc.EncryptionAlgorithm, "ML-DSA") { // kubeadm makes such keys from 1.38 on
+		k.refuseAt(clusterField+".encryptionAlgorithm", "HAProxy could not verify API servers with ML-DSA keys on most distributions",
+			"write an RSA or ECDSA algorithm, such as ECDSA-P256")
+	}
 	if c.Spec.Kubeadm.KubeProxyConfiguration["mode"] == "ipvs" {
 		k.warnAt("spec.kubeadm.kubeProxyConfiguration.mode", "kube-proxy's ipvs mode is deprecated since Kubernetes 1.35, and will be removed in 1.40", "write mode: nftables")
 	}
@@ -107,7 +112,7 @@ func (k *checker) warnAt(path, message, hint string) {
 
 // configuration is the part of kubeadm's ClusterConfiguration that is checked here.
 type configuration struct {
-	ImageRepository                              string
+	ImageRepository, EncryptionAlgorithm         string
 	APIServer, ControllerManager, Scheduler, DNS section
 	Etcd                                         struct{ Local section }
 }

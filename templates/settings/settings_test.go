@@ -59,13 +59,13 @@ func TestWarnings(t *testing.T) {
 	}
 }
 
-func TestTheNextMinorRefusesTheGatesThatItDropped(t *testing.T) {
-	next, dropped := catalogOf(version.MustParseSemantic(lab.NextVersion)), 0
-	for gate := range catalogOf(version.MustParseSemantic(lab.DefaultVersion)).Gates {
+func TestTheNewestMinorRefusesTheGatesThatItDropped(t *testing.T) {
+	next, dropped := catalogOf(version.MustParseSemantic(lab.DefaultVersion)), 0
+	for gate := range catalogOf(version.MustParseSemantic(lab.OlderVersion)).Gates {
 		if _, kept := next.Gates[gate]; !kept {
 			dropped++
 			// A patch may add a gate, but brings no dropped one back.
-			for _, release := range []string{lab.NextVersion, strings.TrimSuffix(lab.NextVersion, "0") + "9"} {
+			for _, release := range []string{lab.DefaultVersion, "v" + version.MustParseSemantic(lab.DefaultVersion).WithPatch(99).String()} {
 				refused, _ := Check(setup{api: "feature-gates=" + gate + "=true"}.parse(t, release))
 				wantOne(t, release+" "+gate, refused, "has no feature gate")
 			}
@@ -79,7 +79,7 @@ func TestTheNextMinorRefusesTheGatesThatItDropped(t *testing.T) {
 func TestKeyAlgorithmsOfTheKubelet(t *testing.T) {
 	for fields, want := range map[string]string{
 		"clientCertificateKeyAlgorithm: RSA-3072":                               "",
-		"clientCertificateKeyAlgorithm: 3072":                                   "want one of",
+		"clientCertificateKeyAlgorithm: RSA-1024":                               "want one of",
 		"serverCertificateKeyAlgorithm: ML-DSA-65":                              "VersionTLS13",
 		"serverCertificateKeyAlgorithm: ML-DSA-65, tlsMinVersion: VersionTLS13": "",
 	} {
@@ -89,6 +89,20 @@ func TestKeyAlgorithmsOfTheKubelet(t *testing.T) {
 			t.Errorf("%s: %v", fields, refused)
 		}
 	}
+	if kubeadm.CheckFields(setup{kubelet: "clientCertificateKeyAlgorithm: 3072"}.parse(t, "v1.38.0")) == nil {
+		t.Error("a number passes for an algorithm")
+	}
+}
+
+func TestNewSettingsOfKubeadmAndContainerd(t *testing.T) {
+	c := setup{}.parse(t, "v1.38.0")
+	c.Spec.Containerd = map[string]any{"plugins": map[string]any{imagesPlugin: map[string]any{"enforce_local_pull_destination_policy": false}}}
+	if refused, warnings := Check(c); len(refused)+len(warnings)+len(CheckStrictly(c)) > 0 {
+		t.Errorf("containerd's destination policy: %v, %v, %v", refused, warnings, CheckStrictly(c))
+	}
+	c.Spec.Kubeadm.ClusterConfiguration = map[string]any{"encryptionAlgorithm": "ML-DSA-65"}
+	refused, _ := Check(c)
+	wantOne(t, "ML-DSA", refused, "HAProxy could not verify")
 }
 
 func TestFlagsOfUnknownProgramsPass(t *testing.T) {

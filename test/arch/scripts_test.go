@@ -3,6 +3,9 @@ package arch
 import (
 	"go/ast"
 	"go/token"
+	"io/fs"
+	"os"
+	"path"
 	"regexp"
 	"strconv"
 	"strings"
@@ -46,6 +49,38 @@ func TestScriptsAreToldFromOtherText(t *testing.T) {
 	} {
 		if got := isScript(text); got != want {
 			t.Errorf("isScript(%q) = %t, want %t", text, got, want)
+		}
+	}
+}
+
+// flushOfEverything matches a sync that has neither -d nor -f.
+var flushOfEverything = regexp.MustCompile(`(?m)^(?:[^#\n]*(?:[;&|{(!]|\b(?:then|do|else|if)|-exec))?[ \t]*sync(?:[ \t]*(?:$|[;&|)])|[ \t]+(?:--|[^- \t\n]))`)
+
+// The sync of uutils, which Ubuntu has from 25.10 on, ignores its files unless it gets -d or -f. It then flushes every
+// disk and hides errors, so a dead NFS mount would hang a run. -d also flushes a directory's entries.
+func TestScriptsFlushOnlyTheirOwnFiles(t *testing.T) {
+	for text, want := range map[string]bool{
+		"sync": true, `	sync -- "$f"`: true, `mv a b && sync "$dir"`: true, "find . -exec sync -- {} +": true, "if a; then sync; fi": true,
+		`sync -d -- "$f"`: false, "sync -f .": false, `if [ "$2" = sync ]; then`: false, "# first; sync it": false, "import --sync-fs -": false,
+	} {
+		if got := flushOfEverything.MatchString(text); got != want {
+			t.Errorf("%q: got %t", text, got)
+		}
+	}
+	product := os.DirFS("../..")
+	for _, top := range []string{"cmd", "provision", "templates"} {
+		err := fs.WalkDir(product, top, func(name string, _ fs.DirEntry, err error) error {
+			if err != nil || path.Ext(name) != ".sh" {
+				return err
+			}
+			text, err := fs.ReadFile(product, name)
+			for _, found := range flushOfEverything.FindAll(text, -1) {
+				t.Errorf("%s: %s: write sync -d FILE, or sync -f DIRECTORY", name, found)
+			}
+			return err
+		})
+		if err != nil {
+			t.Error(err)
 		}
 	}
 }

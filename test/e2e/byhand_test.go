@@ -142,6 +142,9 @@ func (m handmade) runKubeadm(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
+	// kubeadm asks for its own patch of etcd, and the bundle has ours.
+	onEach(t, masters, "ctr -n k8s.io images tag --force "+imagesOf(t, m.from)["etcd"]+
+		` "$(kubeadm config images list --kubernetes-version `+m.from+` | grep /etcd:)"`)
 	kubeadm("cp-1", byHandFile(t, "init.yaml"), "init", "--upload-certs")
 	network, err := flannel.Manifests(c)
 	if err != nil {

@@ -31,7 +31,7 @@ func suites() map[string][]part {
 			{"reset", reset},
 		},
 		"core":           coreSuite(),
-		"next":           nextMinorSuite(),
+		"released":       releasedSuite(),
 		"defaults":       {{"the README's inventory", shippedDefaults}},
 		"cilium-repairs": ciliumRepairs(),
 		"tenants": {

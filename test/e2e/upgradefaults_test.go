@@ -34,7 +34,6 @@ func upgradeThroughFaults(t *testing.T) {
 		{"fault 4: etcd of another master is down", etcdDownElsewhere},
 		{"fault 12: an etcd of before a restore runs on a master", func(t *testing.T, after string) { etcdOfBefore(t, after, stale) }},
 		{"fault 5: the API server of another master is down", apiServerDownElsewhere},
-		{"a hook fails after the etcd step", stopAfterEtcdStep},
 		{"fault 7: etcd's leader is cut off", leaderCutOff},
 		{"fault 15: the disk fills when it is a master's turn", diskFills},
 		{"an image is another one on the second master", otherImage},
@@ -279,7 +278,7 @@ func leaderCutOff(t *testing.T, after string) {
 		t.Errorf("exit %d, without the numbers\n%s", r.code, r.tail())
 	}
 	t.Logf("refused after %s: exit %d", r.took.Round(100*time.Millisecond), r.code)
-	wantUntouched(t, after, afterEtcdStep(t))
+	wantUntouched(t, after, imagesOf(t, lab.OlderVersion))
 }
 
 // kubernetesFiles is a directory that an upgrade stages new files in.
@@ -338,7 +337,7 @@ func otherImage(t *testing.T, after string) {
 	if text := r.stdout + r.stderr; !strings.Contains(text, names[1]+" had "+image) {
 		t.Errorf("the output does not say what is missing\n%s", r.tail())
 	}
-	wantColumn(t, names[1], afterEtcdStep(t))
+	wantColumn(t, names[1], imagesOf(t, lab.OlderVersion))
 }
 
 // stoppedAtTheSecond wants a run to have ended with the first master upgraded, the
@@ -357,7 +356,7 @@ func stoppedAtTheSecond(t *testing.T, r result, called string) (names []string) 
 	if v := versionOf(t, third); v != lab.OlderVersion {
 		t.Errorf("%s, the third, has %s; want it untouched", third, v)
 	}
-	wantColumn(t, third, afterEtcdStep(t))
+	wantColumn(t, third, imagesOf(t, lab.OlderVersion))
 	return names
 }
 
@@ -378,7 +377,7 @@ func apiServerDoesNotStart(t *testing.T, after string) {
 	left := 0
 	for _, m := range masters {
 		if versionOf(t, m) == lab.OlderVersion && m != names[0] {
-			wantColumn(t, m, afterEtcdStep(t))
+			wantColumn(t, m, imagesOf(t, lab.OlderVersion))
 			left++
 		}
 	}

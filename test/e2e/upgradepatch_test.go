@@ -11,22 +11,19 @@ import (
 	"github.com/ha-install/ha-install/test/lab"
 )
 
-// patchVersion is an early release of the same minor; `make e2e-long` builds it.
-var patchVersion = lab.DefaultVersion[:strings.LastIndex(lab.DefaultVersion, ".")] + ".1"
-
 // upgradeByAPatch upgrades within a minor, for which no Node is drained, and then
 // the balancers' packages alone.
 func upgradeByAPatch(t *testing.T) {
-	before, after := writeInventoryOf(t, patchVersion, nil, nil), writeInventory(t, nil, nil)
+	before, after := writeInventoryOf(t, lab.EarlierPatch, nil, nil), writeInventoryOf(t, lab.LaterPatch, nil, nil)
 	recreate(t, baseHosts...)
 	r := ha(t, "apply", "-o", "json", before)
 	r.want(t, 0)
-	t.Logf("bare hosts to a verified cluster of %s: %s", patchVersion, r.took.Round(100*time.Millisecond))
+	t.Logf("bare hosts to a verified cluster of %s: %s", lab.EarlierPatch, r.took.Round(100*time.Millisecond))
 	awaitFaultless(t, before, time.Minute)
 	ids, kubeconfig := memberIDs(t, masters), kubeconfigOf(t, before)
 	ps := startProbes(t, kubeconfig, asTheyAre)
 	r = ha(t, "upgrade", "--yes", "-o", "json", after)
-	ps.unnoticed(t, "upgrade from "+patchVersion+" to "+lab.DefaultVersion)
+	ps.unnoticed(t, "upgrade from "+lab.EarlierPatch+" to "+lab.LaterPatch)
 	r.want(t, 0)
 	t.Logf("upgraded in %s", r.took.Round(100*time.Millisecond))
 	for _, span := range spansOf(t, r) {
@@ -40,7 +37,7 @@ func upgradeByAPatch(t *testing.T) {
 			t.Errorf("%s: what changed: %q", host, changed)
 		}
 	}
-	wantRelease(t, lab.DefaultVersion, masters, "w-1")
+	wantRelease(t, lab.LaterPatch, masters, "w-1")
 	wantMembers(t, masters)
 	wantExisting(t, masters)
 	if now := memberIDs(t, masters); now != ids {
@@ -48,7 +45,7 @@ func upgradeByAPatch(t *testing.T) {
 	}
 	nothingLeft(t, after)
 	t.Run("packages of the balancers", func(t *testing.T) {
-		olderPackages(t, writeInventory(t, nil, fromBundle(theLab.Bundle(lab.DefaultVersion))), kubeconfig)
+		olderPackages(t, writeInventoryOf(t, lab.LaterPatch, nil, fromBundle(theLab.Bundle(lab.LaterPatch))), kubeconfig)
 	})
 }
 

@@ -115,7 +115,7 @@ func ownRepositories(t *testing.T) {
 }
 
 // everyMinor installs the oldest tested release from an inventory without software. It upgrades
-// to each newer minor of the mirror under load, and restores the first backup there.
+// to each newer minor of the mirror under load, and restores a backup from two minors before.
 func everyMinor(t *testing.T) {
 	recreate(t, baseHosts...)
 	asNewOperator(t, "http://"+lab.MirrorAddress)
@@ -123,20 +123,23 @@ func everyMinor(t *testing.T) {
 	r := ha(t, "apply", path)
 	r.want(t, 0, "downloaded ")
 	t.Logf("%sfrom nothing to a verified cluster: %s", r.stderr, r.took.Round(time.Second))
-	r = ha(t, "backup", "create", "-o", "json", "--directory", t.TempDir(), path)
-	r.want(t, 0)
-	oldest := backedUp(t, r)
+	var oldest string
 	var offered struct{ Upstream []upstream.Release }
 	if err := json.Unmarshal([]byte(ha(t, "versions", "-o", "json", path).stdout), &offered); err != nil || len(offered.Upstream) < len(inventory.TestedVersions) {
 		t.Fatalf("versions lists %v: %v", offered, err)
 	}
 	slices.Reverse(offered.Upstream)
-	for _, next := range offered.Upstream[1:] {
+	for i, next := range offered.Upstream[1:] {
+		if i == len(offered.Upstream)-3 { // two upgrades are left
+			r = ha(t, "backup", "create", "-o", "json", "--directory", t.TempDir(), path)
+			r.want(t, 0)
+			oldest = backedUp(t, r).Path
+		}
 		upgradeTo(t, path, next)
 		path = writeInventoryOf(t, next.Newest, nil, withoutSoftware)
 		awaitFaultless(t, path, time.Minute)
 	}
-	ha(t, "restore", "--confirm", clusterName, "--from", oldest.Path, path).want(t, 0)
+	ha(t, "restore", "--confirm", clusterName, "--from", oldest, path).want(t, 0)
 	awaitMirrorPod(t, "etcd-cp-2")
 	if kubectl(t, "--namespace", "kube-system", "logs", "--tail=1", "etcd-cp-2") == "" {
 		t.Error("kubectl logs prints nothing after the restore")

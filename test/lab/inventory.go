@@ -6,9 +6,11 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"slices"
 	"text/template"
 
 	"github.com/ha-install/ha-install/inventory"
+	"github.com/ha-install/ha-install/provision/software/release"
 )
 
 //go:embed inventory.yaml.tmpl
@@ -31,6 +33,8 @@ var (
 	DefaultVersion = inventory.TestedVersions[len(inventory.TestedVersions)-1]
 	// OlderVersion is the release, one minor before it, that upgrades start from.
 	OlderVersion = inventory.TestedVersions[len(inventory.TestedVersions)-2]
+	// EarlierPatch and LaterPatch are the ends of an upgrade within a minor.
+	EarlierPatch, LaterPatch = newestPatches()
 )
 
 // MirrorAddress is where the lab's mirror is served. It is fixed, because ha-install keeps its
@@ -109,9 +113,13 @@ func cgroupV1() bool {
 	return err != nil
 }
 
-const (
-	// NextVersion is the first release of the minor after the tested ones.
-	NextVersion = "v1.38.0"
-	// NextSource is what the lab compiles under that name, because ha-install refuses pre-releases.
-	NextSource = "v1.38.0-rc.0"
-)
+// newestPatches returns the newest tested release that is a patch, after the release before it.
+func newestPatches() (earlier, later string) {
+	for _, later := range slices.Backward(inventory.TestedVersions) {
+		if v, err := release.Parse(later); err == nil && v.Patch > 0 {
+			v.Patch--
+			return v.String(), later
+		}
+	}
+	return "", ""
+}

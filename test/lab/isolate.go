@@ -6,7 +6,7 @@ import (
 )
 
 // OlderCilium is the patch from which the tests upgrade Cilium.
-const OlderCilium = "1.20.4"
+const OlderCilium = "1.20.5"
 
 // isolateUnit covers the two settings that Cilium changes for the whole kernel with plain files. One
 // of them cannot be set back. LXC already gives each host its own cgroup and BPF file system.

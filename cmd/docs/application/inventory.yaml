@@ -4,7 +4,7 @@ apiVersion: ha-install.io/v1alpha1
 kind: Cluster
 metadata: {name: prod}
 spec:
-  kubernetes: {version: v1.37.3}
+  kubernetes: {version: v1.38.0}
   endpoint: {host: 198.51.100.10}   # an unused address, for the API
   loadBalancer: {mode: masters}
   ssh: {user: admin}

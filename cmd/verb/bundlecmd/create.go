@@ -59,7 +59,7 @@ func newBundleCreate() *cobra.Command {
 		Use: "create", Short: "Download and verify the software, and write it to one file", Long: bundleCreateHelp,
 		Args: cli.UsageArgs(cobra.NoArgs), RunE: f.create, ValidArgsFunction: cobra.NoFileCompletions,
 		Example: `  ha-install bundle create
-  ha-install bundle create --kubernetes 1.37 --arch amd64,arm64 --distribution noble -o site.tar
+  ha-install bundle create --kubernetes 1.38 --arch amd64,arm64 --distribution noble -o site.tar
   ha-install bundle create --inventory inventory.yaml -o site.tar`,
 	}
 	var usual []string
@@ -68,7 +68,7 @@ func newBundleCreate() *cobra.Command {
 			usual = append(usual, d.Codename)
 		}
 	}
-	f.releaseFlag(c, newestTestedMinor(), "a release (v1.37.3), the newest patch of a minor (1.37), or stable")
+	f.releaseFlag(c, newestTestedMinor(), "a release (v1.38.0), the newest patch of a minor (1.38), or stable")
 	f.catalogFlags(c, []string{"amd64"}, usual)
 	f.serverFlags(c)
 	c.Flags().StringVar(&f.inventory, "inventory", "", "an inventory whose packages, addons and their images are included; no host is contacted")

@@ -148,7 +148,7 @@ func newSoftwareCheck() *cobra.Command {
 does. It neither uses nor fills the cache. It reports every download that is missing,
 unsigned, wrongly signed or not the pinned one; the exit code is then 21.
 By default it checks the whole catalog, which takes several GB.`, v.check)
-	v.releaseFlag(c, "", "a release (v1.37.3), the newest patch of a minor (1.37), or stable (default: every tested release)")
+	v.releaseFlag(c, "", "a release (v1.38.0), the newest patch of a minor (1.38), or stable (default: every tested release)")
 	v.catalogFlags(c, []string{"amd64", "arm64"}, codenames())
 	return c
 }
@@ -177,7 +177,7 @@ func newSoftwareSources() *cobra.Command {
 		`sources prints the URLs and image references that ha-install downloads, with those of
 their sums and signatures. To find them it downloads kubeadm, manifests and package
 indexes. While your mirror is empty, run it without mirror settings, so that it asks upstream.`, v.sources)
-	v.releaseFlag(c, newestTestedMinor(), "a release (v1.37.3), the newest patch of a minor (1.37), or stable")
+	v.releaseFlag(c, newestTestedMinor(), "a release (v1.38.0), the newest patch of a minor (1.38), or stable")
 	v.catalogFlags(c, []string{"amd64"}, nil)
 	return c
 }

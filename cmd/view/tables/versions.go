@@ -51,6 +51,7 @@ func RenderVersions(out io.Writer, v status.Versions, file string) error {
 		}
 	}
 	renderList(out, "not checked", silent)
+	renderList(out, "warnings", v.Warnings)
 	if v.Offer.Err != "" {
 		fmt.Fprintf(out, "\nthe bundle is not shown: %s\n", format.Indent(v.Offer.Err))
 	}

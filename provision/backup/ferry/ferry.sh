@@ -114,10 +114,10 @@ accept() {
 		rm -f -- "$file.part"
 		fail 43 "$file arrived with a wrong checksum"
 	fi
-	sync -- "$file.part"
+	sync -d -- "$file.part"
 	rm -f -- "$file" # mv refuses another link to the same file
 	mv -T -- "$file.part" "$file"
-	sync -- "${file%/*}/"
+	sync -d -- "${file%/*}/"
 }
 
 # link gives a file a second name, or copies it to another file system.
@@ -133,7 +133,7 @@ link() {
 commit() {
 	local draft=$1 dir=$2
 	mv -T -- "$draft" "$dir"
-	sync -- "${dir%/*}/"
+	sync -d -- "${dir%/*}/"
 }
 
 # remove deletes files and directories. The manifest goes first, so that the rest is no backup.

@@ -37,6 +37,9 @@ func ControlPlane(c *inventory.Cluster, running []byte) ([]string, error) {
 	is, will := both[0], both[1]
 	all := maps.Clone(is)
 	maps.Copy(all, will)
+	if etcd, err := kubeadm.EtcdIn(running); err == nil && etcd.IsOwn() { // no inventory has set it
+		delete(all, "etcd.local.imageTag")
+	}
 	paths := slices.DeleteFunc(slices.Sorted(maps.Keys(all)), func(path string) bool {
 		return reflect.DeepEqual(is[path], will[path]) || path == "controlPlaneEndpoint" // no upgrade changes that
 	})

@@ -13,7 +13,7 @@ import (
 const Name = "kube-router-firewall"
 
 // upstreamImage is for hosts that pull their images.
-const upstreamImage = "cloudnativelabs/kube-router:v2.11.1"
+const upstreamImage = "cloudnativelabs/kube-router:v2.12.1"
 
 // Image returns the firewall's image among a bundle's, or "" when there is none. bundled is nil for
 // installed software. Those hosts may have no registry, so they pull only on request.

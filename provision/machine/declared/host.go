@@ -29,11 +29,16 @@ type NodeInputs struct {
 	Bundled []string // the bundle's images
 	Egress  []templates.File
 	Links   Links
+	// NoDropIns is for a containerd that would load them by itself.
+	NoDropIns bool
 }
 
 // NodeFiles are the kernel's settings, containerd's, and the units of a node that is not adopted.
 func (h Host) NodeFiles(in NodeInputs) ([]templates.File, error) {
 	files, err := templates.HostFiles(h.Cluster, h.Host, in.Bundled...)
+	if in.NoDropIns {
+		h.shutOutDropIns(files)
+	}
 	neighbours := slices.Concat(in.Links.files(h.Cluster.Spec.Network.CNI), h.needrestart(needrestartNode, "containerd|kubelet"), h.logind())
 	return slices.Concat(files, h.Release.NodeFiles, neighbours, h.tunnelFiles(), in.Egress), err
 }

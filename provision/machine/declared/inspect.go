@@ -90,7 +90,8 @@ func identify(ctx context.Context, r host.Reader, h Host) (_ Host, found Found, 
 	h.Release, h.Adopted = distribution.Identify(read(osRelease)), setUpByItsOwner(h.Cluster, seen)
 	found = Found{links: LinksIn(seen), record: Record(seen)}
 	if h.Role != inventory.RoleLoadBalancer {
-		found.pause, found.flags = pauseImage.Find(read(templates.ContainerdConfigPath)), read(KubeletFlagsFile)
+		config := read(templates.ContainerdConfigPath)
+		found.pause, found.noDropIns, found.flags = pauseImage.Find(config), HasNoDropIns(config), read(KubeletFlagsFile)
 	}
 	if h.Cluster.Balances(h.Host) {
 		found.link, _ = system.InterfaceOf(ctx, r, h.IP().String()) // another check reports a changed address

@@ -43,11 +43,12 @@ type Item struct {
 
 // Found is what Items must be told of the host itself. The zero value will do for a list of names.
 type Found struct {
-	links  Links
-	link   string // the interface of its internal address
-	pause  []byte // the sandbox image, which the bundle decides
-	flags  []byte // the kubelet's
-	record string // see joinedFiles
+	links     Links
+	link      string // the interface of its internal address
+	pause     []byte // the sandbox image, which the bundle decides
+	noDropIns bool   // the bundle decides that, too
+	flags     []byte // the kubelet's
+	record    string // see joinedFiles
 }
 
 // pauseImage matches that setting alone, because spec.containerd may name other images.
@@ -91,7 +92,7 @@ func (h Host) nodeItems(found Found) ([]Item, error) {
 	if !h.Adopted {
 		egress, err := templates.EgressFiles(h.Cluster, templates.Egress{})
 		if err == nil {
-			files, err = h.NodeFiles(NodeInputs{Egress: egress, Links: found.links})
+			files, err = h.NodeFiles(NodeInputs{Egress: egress, Links: found.links, NoDropIns: found.noDropIns})
 		}
 		if err != nil {
 			return nil, err

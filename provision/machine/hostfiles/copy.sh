@@ -9,6 +9,6 @@ mkdir -p -- "${2%/*}"
 trap 'rm -rf -- "$2.part"' EXIT
 rm -rf -- "$2.part"
 cp -RHp -- "$1" "$2.part"
-find "$2.part" ! -type l -exec sync -- {} +
+find "$2.part" ! -type l -exec sync -d -- {} +
 mv -T -- "$2.part" "$2"
-sync -- "${2%/*}"
+sync -d -- "${2%/*}"

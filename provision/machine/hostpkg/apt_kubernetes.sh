@@ -23,7 +23,7 @@ done
 set -- install --no-install-recommends --no-remove --allow-change-held-packages "$@"
 [ "$mode" = install ] || { get --download-only "$@"; exit; }
 apt-mark showhold >>"$holds"
-sync "$holds"
+sync -d "$holds"
 trap 'xargs -r apt-mark hold <"$holds" && rm "$holds"' EXIT
 dpkg --force-confold --configure --pending || true
 get "$@"

@@ -45,9 +45,9 @@ receive() {
 	[ "$(stat -c %s -- "$part")" = "$size" ] || fail 42 "it closed the connection"
 	has_sum "$part" "$sum" || fail 43 "$path arrived with a wrong checksum"
 	chmod -- "$mode" "$part"
-	sync -- "$part"
+	sync -d -- "$part"
 	rename_verified "$part" "$path" "$sum"
-	sync -- "${path%/*}/"
+	sync -d -- "${path%/*}/"
 	echo "$path"
 }
 

@@ -20,7 +20,7 @@ start() {
 	rm -rf -- "$dir"
 	mkdir -- "$dir"
 	# The unit deletes the directory when it stops. After a power loss, this rule does.
-	{ printf 'R! %s\n' "$dir" "$rule" >"$rule" && sync -- "$rule"; } 2>/dev/null || true
+	{ printf 'R! %s\n' "$dir" "$rule" >"$rule" && sync -d -- "$rule"; } 2>/dev/null || true
 	printf '%s\n' "$digest" >"$dir/digest"
 	printf '%s' "$server" >"$dir/server"
 	# The file "server" goes first: by its absence, fetch.sh knows that it must clean up itself.

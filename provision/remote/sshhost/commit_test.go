@@ -37,7 +37,7 @@ func TestCommitSyncsAroundTheRename(t *testing.T) {
 		t.Fatalf("%v: %s", err, out)
 	}
 	did := strings.NewReplacer("-- ", "", "-fT ", "", dir, "").Replace(string(must[[]byte](t)(os.ReadFile(log))))
-	want := "sync /.one.ha-install-part\nsync /.two.ha-install-part\nmv /.one.ha-install-part /one\nmv /.two.ha-install-part /two\nsync /\n"
+	want := "sync -d /.one.ha-install-part\nsync -d /.two.ha-install-part\nmv /.one.ha-install-part /one\nmv /.two.ha-install-part /two\nsync -d /\n"
 	if did != want {
 		t.Errorf("it did\n%swant\n%s", did, want)
 	}

@@ -54,6 +54,7 @@ type Versions struct {
 	Summary  string            `json:"summary"`            // a sentence
 	Next     string            `json:"next,omitempty"`     // the verb to run next: "upgrade", "apply"
 	Problems []release.Problem `json:"problems,omitempty"` // why it is refused
+	Warnings []string          `json:"warnings,omitempty"` // of versions that are known to lose data
 	Offer    VersionTarget     `json:"offer"`
 	Hosts    []HostVersions    `json:"hosts"`
 	// Upstream is asked only if the software comes from there.
@@ -132,6 +133,7 @@ func CollectVersions(ctx context.Context, s *session.Session) Versions {
 	}
 	v.down = session.MergeBastionErrors(down)
 	v.Conclude()
+	v.judgeEtcd(versions.EtcdSourceOf(s.Cluster))
 	v.Took = units.Seconds(time.Since(began).Round(time.Millisecond))
 	return v
 }
@@ -221,7 +223,7 @@ func (v *Versions) Conclude() {
 	case len(has) == 1 && has[0] == to && len(c.unreachable) > 0:
 		v.Summary = c.where(has) + "; " + brings
 	case len(has) == 1 && has[0] == to:
-		v.State, v.Summary = VersionsCurrent, fmt.Sprintf("%s, and %s: nothing to upgrade", c.where(has), brings)
+		v.State, v.Summary = VersionsCurrent, c.where(has)+", and "+brings+nothingToUpgrade
 	default:
 		v.Summary = c.where(has) + "; " + brings
 		v.Problems = release.Skew(c.apiServers, c.kubelets, to)
@@ -240,6 +242,25 @@ func (v *Versions) Conclude() {
 		v.Summary += "; not seen: " + strings.Join(c.unreachable, ", ")
 	}
 }
+
+// judgeEtcd warns of an etcd that can lose data. An upgrade is due if it would replace that etcd.
+func (v *Versions) judgeEtcd(source versions.EtcdSource) {
+	offered, err := release.ParseEtcd(v.Offer.Pods["etcd"])
+	if _, loses := release.EtcdFix(offered); source == versions.EtcdByBundle && err == nil && !loses {
+		source = versions.EtcdByUpgrade
+	}
+	running := map[string]string{}
+	for _, h := range v.Hosts {
+		running[h.Name] = h.Pods["etcd"]
+	}
+	v.Warnings = source.Warnings(running)
+	if len(v.Warnings) > 0 && v.State == VersionsCurrent && source == versions.EtcdByUpgrade {
+		v.State, v.Next = VersionsDue, "upgrade"
+		v.Summary = strings.TrimSuffix(v.Summary, nothingToUpgrade) + ", with a newer etcd"
+	}
+}
+
+const nothingToUpgrade = ": nothing to upgrade"
 
 // versionCensus records which hosts have which Kubernetes version.
 type versionCensus struct {

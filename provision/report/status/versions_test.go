@@ -99,3 +99,34 @@ func TestVersionsConclude(t *testing.T) {
 		})
 	}
 }
+
+func TestVersionsNamesAnEtcdThatLosesData(t *testing.T) {
+	for _, row := range []struct {
+		source         versions.EtcdSource
+		runs, bundled  string
+		state          VersionState
+		wantedInAdvice string
+	}{
+		{versions.EtcdByUpgrade, "3.6.17-0", "", VersionsDue, "to get 3.6.18, run"},
+		{versions.EtcdByUpgrade, "3.6.18-0", "", VersionsCurrent, ""},
+		{versions.EtcdByUpgrade, "3.8.0-0", "", VersionsCurrent, ""},
+		{versions.EtcdByBundle, "3.7.3-0", "3.7.3-0", VersionsCurrent, "with a bundle that has 3.7.5 or later"},
+		{versions.EtcdByBundle, "3.7.3-0", "3.7.5-0", VersionsDue, "to get 3.7.5, run"},
+		{versions.EtcdByInventory, "3.5.24-0", "3.5.37-0", VersionsCurrent, "imageTag to 3.5.37-0"},
+	} {
+		v := versionsOf("v1.36.3", "v1.36.3", "v1.36.3", "v1.36.3")
+		v.Offer.Pods = map[string]string{"etcd": row.bundled}
+		for _, master := range v.Hosts[1:4] {
+			master.Pods["etcd"] = row.runs
+		}
+		v.Conclude()
+		v.judgeEtcd(row.source)
+		said := strings.Join(v.Warnings, "\n")
+		if v.State != row.state || (said == "") != (row.wantedInAdvice == "") || !strings.Contains(said, row.wantedInAdvice) {
+			t.Errorf("%+v: %s, %q", row, v.State, said)
+		}
+		if due := v.State == VersionsDue; due != (v.Next == "upgrade") || due == strings.Contains(v.Summary, "nothing to upgrade") {
+			t.Errorf("%+v: %s, next %q", row, v.Summary, v.Next)
+		}
+	}
+}

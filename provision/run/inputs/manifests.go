@@ -16,13 +16,14 @@ import (
 )
 
 // NetworkManifests returns the objects of the pod network: flannel's, the user's, or none.
-func NetworkManifests(s *session.Session) ([]*unstructured.Unstructured, error) {
+// bundled are the images of the run's software.
+func NetworkManifests(s *session.Session, bundled []string) ([]*unstructured.Unstructured, error) {
 	cni := s.Cluster.Spec.Network.CNI
 	switch cni.Plugin {
 	case inventory.CNINone, inventory.CNICilium: // see NetworkChart
 		return nil, nil
 	case inventory.CNIFlannel:
-		stream, err := flannel.Manifests(s.Cluster)
+		stream, err := flannel.Manifests(s.Cluster, bundled...)
 		if err != nil {
 			return nil, err
 		}

@@ -28,6 +28,20 @@ func BelowEtcdFloor(member, target Version) bool {
 	return needed && member.behind(floor) == 0 && member.Compare(floor) < 0
 }
 
+// etcdFixes are the first patches that flush the database's directory after a defragmentation
+// (etcd-io/etcd#23098). Without that, a power cut can bring back the old file, and lose later writes.
+var etcdFixes = []Version{{3, 5, 37}, {3, 6, 18}, {3, 7, 5}}
+
+// EtcdFix reports whether a version is known to lose data, and returns the first patch of its minor that does not.
+func EtcdFix(v Version) (fixed Version, loses bool) {
+	for _, fixed := range etcdFixes {
+		if v.behind(fixed) == 0 {
+			return fixed, v.Compare(fixed) < 0
+		}
+	}
+	return Version{}, false
+}
+
 // ParseEtcd parses an etcd version ("3.6.8") or kubeadm's image tag ("3.6.8-0").
 // It drops the image's build number.
 func ParseEtcd(text string) (Version, error) {
@@ -57,19 +71,19 @@ func EtcdUpgradeProblems(members map[string]string, to string) []Problem {
 		case err != nil:
 			problems = append(problems, Problem{name + ": etcd", err.Error(), "ask the members: `ha-install status INVENTORY`"})
 		case v.behind(target) < 0:
-			problems = append(problems, Problem{what, fmt.Sprintf("%s is an older minor, and etcd cannot be downgraded", plain(target)),
+			problems = append(problems, Problem{what, fmt.Sprintf("%s is an older minor, and etcd cannot be downgraded", target.Number()),
 				"choose a Kubernetes version whose bundle has this minor of etcd or a newer one"})
 		case v.behind(target) > 1:
-			problems = append(problems, Problem{what, fmt.Sprintf("%s is more than one minor ahead, and etcd upgrades one at a time", plain(target)),
+			problems = append(problems, Problem{what, fmt.Sprintf("%s is more than one minor ahead, and etcd upgrades one at a time", target.Number()),
 				fmt.Sprintf("upgrade to a Kubernetes that brings etcd %d.%d first", v.Major, v.Minor+1)})
 		case BelowEtcdFloor(v, target):
 			floor, _ := EtcdFloor(target)
-			problems = append(problems, Problem{what, fmt.Sprintf("every member needs %s or later before the first one gets %s", plain(floor), plain(target)),
-				fmt.Sprintf("upgrade to a patch of the same Kubernetes minor that brings etcd %s or later first", plain(floor))})
+			problems = append(problems, Problem{what, fmt.Sprintf("every member needs %s or later before the first one gets %s", floor.Number(), target.Number()),
+				fmt.Sprintf("upgrade to a patch of the same Kubernetes minor that brings etcd %s or later first", floor.Number())})
 		}
 	}
 	return problems
 }
 
-// plain is the version as etcd says it, without the v.
-func plain(v Version) string { return strings.TrimPrefix(v.String(), "v") }
+// Number is the version as etcd says it, without the v.
+func (v Version) Number() string { return strings.TrimPrefix(v.String(), "v") }

@@ -3,6 +3,7 @@ package signature
 import (
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/ProtonMail/go-crypto/openpgp/packet"
 )
@@ -11,6 +12,16 @@ func TestUpstreamHasRuncsSigningKeys(t *testing.T) {
 	for _, id := range []uint64{0x2897FAD2B7E9446F, 0x17DE5ECB75A1100E, 0x49524C6F9F638F1A} {
 		if len(Upstream().Keys().KeysByIdUsage(id, packet.KeyFlagSign)) != 1 {
 			t.Errorf("no signing key %X", id)
+		}
+	}
+}
+
+// runc v1.6.1 still ships a copy of one key that expired in July 2026.
+func TestNoKeyOfRuncHadExpiredAtItsLastRelease(t *testing.T) {
+	for _, key := range Upstream().Keys() {
+		binding, _ := key.PrimarySelfSignature()
+		if err := validAt(key.PrimaryKey, binding, time.Date(2026, 12, 17, 0, 0, 0, 0, time.UTC)); err != nil {
+			t.Errorf("%s: %v", keyName(key), err)
 		}
 	}
 }

@@ -11,17 +11,18 @@ import (
 	"github.com/ha-install/ha-install/provision/software/bundle"
 	"github.com/ha-install/ha-install/provision/software/release"
 	"github.com/ha-install/ha-install/templates"
+	"github.com/ha-install/ha-install/templates/flannel"
 )
 
 // The software that kubeadm does not choose. spec.software.versions overrides the first three.
 const (
-	Containerd = "v2.4.3"
-	Runc       = "v1.5.3" // the one that containerd is tested with
-	CNIPlugins = "v1.9.1"
+	Containerd = "v2.4.4"
+	Runc       = "v1.6.1" // the one that containerd is tested with
+	CNIPlugins = "v1.10.0"
 
-	FlannelImage       = "ghcr.io/flannel-io/flannel:v0.28.10"
-	FlannelPluginImage = "ghcr.io/flannel-io/flannel-cni-plugin:v1.9.1-flannel3"
-	KubeRouterImage    = "docker.io/cloudnativelabs/kube-router:v2.11.1"
+	FlannelImage       = flannel.Image
+	FlannelPluginImage = "ghcr.io/flannel-io/flannel-cni-plugin:v1.10.0-flannel1"
+	KubeRouterImage    = "docker.io/cloudnativelabs/kube-router:v2.12.1"
 )
 
 const (
@@ -60,7 +61,7 @@ func (f *Fetcher) catalog(ctx context.Context, r Request, arch string) ([]part, 
 		switch name, tag := splitImage(ref); name {
 		case "etcd":
 			repository := strings.TrimSuffix(ref, ":"+tag)
-			tag = cmp.Or(templates.EtcdTag(r.Kubernetes), tag)
+			tag = EtcdFor(r.Kubernetes, tag)
 			version, err := release.ParseEtcd(tag)
 			if err != nil {
 				return nil, err
@@ -88,6 +89,18 @@ func (f *Fetcher) catalog(ctx context.Context, r Request, arch string) ([]part, 
 		parts = append(parts, f.packages(d, r.Packages))
 	}
 	return parts, unlisted
+}
+
+// EtcdFor returns the tag of the etcd for a Kubernetes release whose kubeadm names the tag kubeadms.
+// A later patch of Kubernetes may name a newer etcd than ours.
+func EtcdFor(kubernetes, kubeadms string) string {
+	tag := templates.EtcdTag(kubernetes)
+	ours, none := release.ParseEtcd(tag)
+	theirs, err := release.ParseEtcd(kubeadms)
+	if none != nil || err == nil && theirs.Compare(ours) >= 0 {
+		return kubeadms
+	}
+	return tag
 }
 
 // oldestEtcdStep is the first etcd minor that needs an extra image on the way to the next.

@@ -6,8 +6,10 @@ import (
 	"fmt"
 	"net/http"
 	"os"
+	"path"
 	"path/filepath"
 	"runtime"
+	"slices"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -65,9 +67,19 @@ func logged(t *testing.T, s inventory.Software, prepare func(*upstream.Fetcher))
 func TestPins(t *testing.T) {
 	m := miniature.New(t)
 	miniature.Serve(t, m, m)
-	first, log, err := logged(t, inventory.Software{}, nil)
-	if must(t, err); !strings.Contains(log, "flannel:v0.28.10 is not verified: the mirror has") {
+	another := func(f *upstream.Fetcher) {
+		f.Pin(map[string]string{upstream.FlannelImage: "sha256:" + strings.Repeat("0", 64)})
+	}
+	first, log, err := logged(t, inventory.Software{}, another)
+	if must(t, err); !strings.Contains(log, path.Base(upstream.FlannelImage)+" is not verified: the mirror has") {
 		t.Errorf("no warning of the mirror's own build:\n%s", log)
+	}
+	checker := fetcher(t)
+	another(checker)
+	checked, _, err := checker.Check(t.Context(), []upstream.Request{everything(runtime.GOARCH)})
+	differs := func(c upstream.Checked) bool { return c.Name == upstream.FlannelImage && c.Status == "differs" }
+	if must(t, err); !slices.ContainsFunc(checked, differs) {
+		t.Errorf("the check does not report the mirror's own build: %+v", checked)
 	}
 	pins := map[string]string{}
 	for _, ref := range []string{upstream.BusyBoxImage, upstream.FlannelImage} {
@@ -215,9 +227,9 @@ func TestEachSourceHasItsMirror(t *testing.T) {
 
 func TestTheEtcdStep(t *testing.T) {
 	m := miniature.New(t)
-	const later = "registry.k8s.io/etcd:3.6.16-0"
+	const later = "registry.k8s.io/etcd:3.6.19-0"
 	must(t, m.Image(mirror.Image{Ref: later}, miniature.Both))
-	for want, lacks := range map[string]string{upstream.EtcdStepImage: "/tags/list", later: "/3.6.12-0"} {
+	for want, lacks := range map[string]string{upstream.EtcdStepImage: "/tags/list", later: "/3.6.18-0"} {
 		miniature.Serve(t, m, without(m, lacks))
 		if got, _, err := logged(t, inventory.Software{}, nil); got[want].URL == "" {
 			t.Errorf("without %s, the step is not %s: %v", lacks, want, err)
@@ -232,7 +244,7 @@ func TestTheEtcdStep(t *testing.T) {
 
 func TestARateLimitNamesTheWaysOut(t *testing.T) {
 	m := miniature.New(t)
-	miniature.Serve(t, m, m.Broken("/v2.11.1", mirror.Faults["answers 429"]))
+	miniature.Serve(t, m, m.Broken("/v2.12.1", mirror.Faults["answers 429"]))
 	_, err := fetch(t)
 	wantError(t, err, "docker login", "networkPolicy: ignore")
 }

@@ -15,29 +15,45 @@ import (
 )
 
 // EtcdStepImage is the etcd that an upgrade to etcd 3.7 passes through.
-const EtcdStepImage = "registry.k8s.io/etcd:3.6.12-0"
+const EtcdStepImage = "registry.k8s.io/etcd:3.6.18-0"
 
 // pin holds the digest of an image's index, and then those of its platforms where they are known.
 type pin []string
 
 // pins are for the images and charts that kubeadm does not choose. A pinned digest needs no signature.
-// `ha-install software check` compares them with the registries.
+// `ha-install software check` compares them with the registries. The makers of flannel and kube-router
+// publish no digests: `make patches` reads those that are missing from the registries.
 var pins = map[string]pin{
-	// From its promotion, kubernetes/k8s.io#8197.
-	BusyBoxImage: {"sha256:690925c6f3493b235eb590113f8c481564dcd4f1962cf7d5b321f185980721ef"},
-	// The others are what other public projects pin for the same releases.
-	FlannelImage:       {"sha256:f26b2403273cbbce2bdc262c62e7a6e74c0031b139df247fa0fd5801cb9f639d"},
-	FlannelPluginImage: {"sha256:9fccdf677e6e26e76a4aa60da2113bab9852e8317287ba51b2c29778d2351345"},
-	KubeRouterImage: {"sha256:64da9a538d29e13780e256ce3897a52932a68657793bef009063bbeb2762146a",
-		"sha256:05d1c7c903721ac202ce261fff33f61526e55188dc2135cdc39b4bcd173960a2",
-		"sha256:fec5ac13d36a812636d545263fda75e5b729ac9dac624f1f19f1170d3372324b"},
-	EtcdStepImage:                  {"sha256:3c2ced08f23b1183e8bd4613064c3fb6b8db5057a4d1f13c3518c76e357a07a8"},
-	"registry.k8s.io/etcd:3.7.3-0": {"sha256:0d27b9478551f431f82d1e0ddb6c87ad07ebae8b904c637f3a99213349523910"},
+	// From their promotions in kubernetes/k8s.io.
+	BusyBoxImage:                    {"sha256:302d6221f7d600725e0f926f9f04f8fbbb2a32678b4e991da760a5062d4dc7e1"},
+	EtcdStepImage:                   {"sha256:476376559da943bafe3b507f7066837a7d8e056bac011e81ccea36b1629055e3"},
+	"registry.k8s.io/etcd:3.5.37-0": {"sha256:11cb830c35e5467abc6458bbff337423a80e2672d4b1f992eaf51d9b07452af9"},
+	"registry.k8s.io/etcd:3.7.5-0":  {"sha256:330f243d2836a7d6af3d0468c64d308b7db17cc932e0836fabb0f2e28518c58b"},
 
-	"https://helm.cilium.io/cilium-1.20.5.tgz": {"sha256:0c7592eb75179ecf46dd3ec22145916f0164c4401214ea15afb5b230b1d11a21"},
-	"quay.io/cilium/cilium:v1.20.5":            {"sha256:aa72499f075ad729947ea91b026218aceba24f1a8e4534bf36b8368c7c561526"},
-	"quay.io/cilium/operator-generic:v1.20.5":  {"sha256:c6e7de6665aa9701db86c4fe46828a75a0d167afe084a9ffb5bce34b2c4fa8c4"},
+	// From cilium/charts.
+	"https://helm.cilium.io/cilium-1.20.6.tgz": {"sha256:f7039072dc5b78e038aa6327deb37f6e74f9a0a659b9a2113e9616aab750d46a"},
+	"quay.io/cilium/cilium:v1.20.6":            {"sha256:1c74d06a0214bb81b427a4b1f975834664348aad8519b0a1b070b90a0db6fee7"},
+	"quay.io/cilium/operator-generic:v1.20.6":  {"sha256:f921e4fa5085f5b9f4d58778e41abe523c67ddc06903968c28554506fb37ad6c"},
+
+	// Earlier defaults, which bundles, caches and inventories still have.
+	"registry.k8s.io/e2e-test-images/busybox:1.37.0-2": {"sha256:690925c6f3493b235eb590113f8c481564dcd4f1962cf7d5b321f185980721ef"},
+	"registry.k8s.io/etcd:3.6.12-0":                    {"sha256:3c2ced08f23b1183e8bd4613064c3fb6b8db5057a4d1f13c3518c76e357a07a8"},
+	"registry.k8s.io/etcd:3.7.3-0":                     {"sha256:0d27b9478551f431f82d1e0ddb6c87ad07ebae8b904c637f3a99213349523910"},
+	"https://helm.cilium.io/cilium-1.20.5.tgz":         {"sha256:0c7592eb75179ecf46dd3ec22145916f0164c4401214ea15afb5b230b1d11a21"},
+	"quay.io/cilium/cilium:v1.20.5":                    {"sha256:aa72499f075ad729947ea91b026218aceba24f1a8e4534bf36b8368c7c561526"},
+	"quay.io/cilium/operator-generic:v1.20.5":          {"sha256:c6e7de6665aa9701db86c4fe46828a75a0d167afe084a9ffb5bce34b2c4fa8c4"},
+
+	"ghcr.io/flannel-io/flannel:v0.28.10":                   {"sha256:f26b2403273cbbce2bdc262c62e7a6e74c0031b139df247fa0fd5801cb9f639d"},
+	"ghcr.io/flannel-io/flannel-cni-plugin:v1.9.1-flannel3": {"sha256:9fccdf677e6e26e76a4aa60da2113bab9852e8317287ba51b2c29778d2351345"},
+	"docker.io/cloudnativelabs/kube-router:v2.11.1": {
+		"sha256:64da9a538d29e13780e256ce3897a52932a68657793bef009063bbeb2762146a",
+		"sha256:05d1c7c903721ac202ce261fff33f61526e55188dc2135cdc39b4bcd173960a2",
+		"sha256:fec5ac13d36a812636d545263fda75e5b729ac9dac624f1f19f1170d3372324b",
+	},
 }
+
+// HasPin reports whether this program knows the digest of an image.
+func HasPin(ref string) bool { return pins[ref] != nil }
 
 // IsPinned reports whether a download is an image with the digest that this program expects.
 func IsPinned(o bundle.Origin) bool { return slices.Contains(pins[o.URL], "sha256:"+o.SHA256) }

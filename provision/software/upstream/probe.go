@@ -13,7 +13,7 @@ import (
 // have to be compiled for the hosts, which an operator's machine cannot do.
 const (
 	ProbeImage   = "ha-install.test/echo:3"
-	BusyBoxImage = "registry.k8s.io/e2e-test-images/busybox:1.37.0-2"
+	BusyBoxImage = "registry.k8s.io/e2e-test-images/busybox:1.38.0-1"
 )
 
 //go:embed probe.sh

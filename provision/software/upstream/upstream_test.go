@@ -76,10 +76,10 @@ registry.k8s.io/kube-scheduler:v1.37.99 signed masters
 registry.k8s.io/kube-proxy:v1.37.99 signed
 registry.k8s.io/coredns/coredns:v1.14.99 signed
 registry.k8s.io/pause:3.10.99 signed
-registry.k8s.io/etcd:3.7.3-0 signed masters
+registry.k8s.io/etcd:3.7.5-0 signed masters
 binary/etcdctl masters
 binary/etcdutl masters
-registry.k8s.io/etcd:3.6.12-0 signed masters etcd-step
+registry.k8s.io/etcd:3.6.18-0 signed masters etcd-step
 ` + flannel.Image + `
 cni-plugin/flannel
 ` + upstream.KubeRouterImage + "\n"

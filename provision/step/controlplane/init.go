@@ -190,7 +190,7 @@ func explainInit(ctx context.Context, k *node.Kit) ([]phase.Change, error) {
 	if err != nil {
 		return nil, err
 	}
-	documents, err := k.Documents(ih, first.config())
+	documents, err := k.Documents(ctx, ih, first.config())
 	if err != nil {
 		return nil, err
 	}

@@ -6,6 +6,6 @@
 keep() {
 	mkdir -p -m 0700 -- "${2%/*}"
 	cp -p -- "$1" "$2.part"
-	sync -- "$2.part"
+	sync -d -- "$2.part"
 	mv -f -- "$2.part" "$2"
 }

@@ -29,7 +29,7 @@ func runKubeadmStepAt(ctx context.Context, k *node.Kit, ih inventory.Host, confi
 
 // uploadDocuments writes a master's kubeadm configuration, and the files that it names.
 func uploadDocuments(ctx context.Context, k *node.Kit, ih inventory.Host, config string, o kubeadm.Init) error {
-	documents, err := k.Documents(ih, o)
+	documents, err := k.Documents(ctx, ih, o)
 	if err != nil {
 		return err
 	}

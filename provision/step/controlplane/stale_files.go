@@ -41,7 +41,7 @@ func StaleKubeadmFiles(ctx context.Context, k *node.Kit, ih inventory.Host, o ku
 	if err != nil || len(seen) == 0 || slices.ContainsFunc(inUse, there) {
 		return nil, err
 	}
-	documents, err := k.Documents(ih, o)
+	documents, err := k.Documents(ctx, ih, o)
 	if err != nil {
 		return nil, err
 	}

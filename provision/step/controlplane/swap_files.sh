@@ -28,7 +28,7 @@ for file; do
 		;;
 	esac
 	mv -fT -- "$staged" "$file"
-	sync -- "${file%/*}"
+	sync -d -- "${file%/*}"
 done
 [ "$how" != nothing ] || exit 0
 systemctl start kubelet.service

@@ -127,6 +127,9 @@ func Files(ctx context.Context, k *Kit, ih inventory.Host, except ...string) (ho
 	if k.Bundle != nil {
 		in.Bundled = k.Bundle.Images(ih.Role)
 	}
+	if in.NoDropIns, err = k.shutsOutDropIns(ctx, ih); err != nil {
+		return nil, nil, err
+	}
 	rendered, err := d.NodeFiles(in)
 	if err == nil {
 		rendered, err = k.fitToLinks(ctx, ih, h, rendered)

@@ -25,7 +25,7 @@ func checkInitSettingsUnchanged(ctx context.Context, k *Kit) error {
 	if previous == nil {
 		return err
 	}
-	wanted, err := k.Documents(k.First, kubeadm.Init{})
+	wanted, err := k.Documents(ctx, k.First, kubeadm.Init{})
 	if err != nil {
 		return err
 	}

@@ -29,6 +29,8 @@ type Kit struct {
 	Facts         map[string]HostFacts // by host
 	MovedFrom     []string             // the former addresses of hosts; set by migrate addresses
 	renderCache   sync.Map             // cache of kubeadm documents and network manifests
+	// Upgrades is set by upgrade, which also gives the hosts in service the versions of the software.
+	Upgrades bool
 	StartingPoint
 	prediction
 }
@@ -115,7 +117,10 @@ func (k *Kit) JoiningMasters() []inventory.Host {
 
 // Documents returns a master's `kubeadm init` configuration. Every step needs it, so it is
 // cached for the run.
-func (k *Kit) Documents(ih inventory.Host, o kubeadm.Init) ([]byte, error) {
+func (k *Kit) Documents(ctx context.Context, ih inventory.Host, o kubeadm.Init) (_ []byte, err error) {
+	if o.EtcdTag, err = k.etcdTagOf(ctx, ih); err != nil {
+		return nil, err
+	}
 	type use struct {
 		host string
 		of   kubeadm.Init
@@ -129,7 +134,7 @@ func (k *Kit) Documents(ih inventory.Host, o kubeadm.Init) ([]byte, error) {
 // NetworkManifests returns the objects of the pod network, built once per run.
 func (k *Kit) NetworkManifests() ([]*unstructured.Unstructured, error) {
 	once, _ := k.renderCache.LoadOrStore("network", sync.OnceValues(func() ([]*unstructured.Unstructured, error) {
-		return inputs.NetworkManifests(k.Session)
+		return inputs.NetworkManifests(k.Session, k.Bundle.WorkerImages())
 	}))
 	return once.(func() ([]*unstructured.Unstructured, error))()
 }

@@ -18,14 +18,16 @@ func InstallPlugin(k *node.Kit) phase.Phase {
 	if netplugin.Of(k.Cluster).Traits().Release != "" {
 		return addons.InstallNetwork(k, "network", k.NetworkChart)
 	}
-	p := applyObjects(k.Session, "network", func(context.Context, *kube.Client) ([]*unstructured.Unstructured, error) { return k.NetworkManifests() })
+	p := applyObjects(k.Session, "network", keepingImages(k, k.NetworkManifests))
 	p.After = []string{"init"}
 	p.Foresee = func(context.Context, []string) (phase.State, []phase.Change, error) { return predictNetwork(k) }
 	return p
 }
 
+type wantedObjects = func(context.Context, *kube.Client) ([]*unstructured.Unstructured, error)
+
 // applyObjects returns a phase that applies objects server-side, unless they already match.
-func applyObjects(s *session.Session, name string, wanted func(context.Context, *kube.Client) ([]*unstructured.Unstructured, error)) phase.Phase {
+func applyObjects(s *session.Session, name string, wanted wantedObjects) phase.Phase {
 	return phase.Phase{
 		Name: name,
 		Done: session.FromAPI(s, func(ctx context.Context, client *kube.Client) (bool, error) {

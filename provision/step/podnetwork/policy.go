@@ -19,26 +19,26 @@ import (
 
 // policyStep installs, updates or removes the firewall that enforces NetworkPolicies.
 type policyStep struct {
-	session *session.Session
-	state   netpolicy.State
+	kit   *node.Kit
+	state netpolicy.State
 }
 
 // ReconcilePolicy must run before a new cluster is marked as established. A
 // resumed run could not tell it from an old cluster afterwards.
 func ReconcilePolicy(k *node.Kit, newCluster bool) phase.Phase {
-	p := policyStep{k.Session, netpolicy.State{New: newCluster, Image: netpolicy.Image(k.Cluster.Spec.Network.CNI, k.Bundle.WorkerImages())}}
+	p := policyStep{k, netpolicy.State{New: newCluster, Image: netpolicy.Image(k.Cluster.Spec.Network.CNI, k.Bundle.WorkerImages())}}
 	return phase.Phase{Name: "network-policy", Done: p.done, Do: k.WithAPI(p.do), After: []string{"init"}, Explain: p.explain, Foresee: p.predict}
 }
 
 func (p policyStep) decide(ctx context.Context) (_ netpolicy.Action, err error) {
-	p.state.Installed, err = session.FromAPI(p.session, netpolicy.Installed)(ctx)
-	return netpolicy.Decide(p.session.Cluster.Spec.Network.CNI, p.state), err
+	p.state.Installed, err = session.FromAPI(p.kit.Session, netpolicy.Installed)(ctx)
+	return netpolicy.Decide(p.kit.Cluster.Spec.Network.CNI, p.state), err
 }
 
 func (p policyStep) install() phase.Phase {
-	return applyObjects(p.session, "network-policy", func(context.Context, *kube.Client) ([]*unstructured.Unstructured, error) {
-		return netpolicy.Objects(p.session.Cluster, p.state.Image)
-	})
+	return applyObjects(p.kit.Session, "network-policy", keepingImages(p.kit, func() ([]*unstructured.Unstructured, error) {
+		return netpolicy.Objects(p.kit.Cluster, p.state.Image)
+	}))
 }
 
 func (p policyStep) done(ctx context.Context) (bool, error) {
@@ -49,7 +49,7 @@ func (p policyStep) done(ctx context.Context) (bool, error) {
 	case action == netpolicy.Install:
 		return p.install().Done(ctx)
 	case action == netpolicy.Ask:
-		return true, p.session.WithAPI(warnUnenforcedPolicies)(ctx)
+		return true, p.kit.WithAPI(warnUnenforcedPolicies)(ctx)
 	}
 	return action == netpolicy.Leave, nil
 }
@@ -62,13 +62,13 @@ func (p policyStep) do(ctx context.Context, client *kube.Client) error {
 	if action == netpolicy.Install {
 		return p.install().Do(ctx)
 	}
-	if err := p.session.RequireNoneLeftOut(); err != nil { // no later run would remove its rules
+	if err := p.kit.RequireNoneLeftOut(); err != nil { // no later run would remove its rules
 		return err
 	}
-	nodes := p.session.Cluster.Nodes()
+	nodes := p.kit.Cluster.Nodes()
 	return netpolicy.Uninstall(ctx, client, inventory.HostNames(nodes), func(ctx context.Context) error {
-		return p.session.Each(ctx, nodes, func(ctx context.Context, _ inventory.Host, h host.Host) error {
-			return system.RunAll(ctx, h, netpolicy.FlushCommandFor(p.session.Cluster.Spec.Network))
+		return p.kit.Each(ctx, nodes, func(ctx context.Context, _ inventory.Host, h host.Host) error {
+			return system.RunAll(ctx, h, netpolicy.FlushCommandFor(p.kit.Cluster.Spec.Network))
 		})
 	})
 }
@@ -76,7 +76,7 @@ func (p policyStep) do(ctx context.Context, client *kube.Client) error {
 func (p policyStep) explain(ctx context.Context) ([]phase.Change, error) {
 	action, err := p.decide(ctx)
 	changes := explainPolicy(action)
-	if p.session.Cluster.Spec.Network.CNI.Plugin == inventory.CNICilium {
+	if p.kit.Cluster.Spec.Network.CNI.Plugin == inventory.CNICilium {
 		changes[0].Text = "removed with its rules: NetworkPolicies are left to Cilium"
 	}
 	return changes, err
@@ -86,7 +86,7 @@ func (p policyStep) predict(context.Context, []string) (phase.State, []phase.Cha
 	switch {
 	case !p.state.New: // a backup decides what is installed
 		return phase.NotKnown, nil, nil
-	case netpolicy.Decide(p.session.Cluster.Spec.Network.CNI, p.state) == netpolicy.Install:
+	case netpolicy.Decide(p.kit.Cluster.Spec.Network.CNI, p.state) == netpolicy.Install:
 		return phase.ToChange, explainPolicy(netpolicy.Install), nil
 	}
 	return phase.AlreadyDone, nil, nil

@@ -83,6 +83,8 @@ move_aside "$root"
 for file in /var/lib/kubelet/*_state /var/lib/kubelet/device-plugins/kubelet_internal_checkpoint; do
 	if [ -f "$file" ]; then mv "$file" "$file.$suffix"; fi
 done
-sync
+for changed in "$root" /var/lib/kubelet /var/lib/cni; do
+	if [ -d "$changed" ]; then sync -f -- "$changed"; fi
+done
 systemctl reset-failed kubelet.service containerd.service || :
 echo "containerd's state is kept as $root/*.$suffix"

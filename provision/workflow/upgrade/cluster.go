@@ -155,7 +155,7 @@ func (u *clusterUpgrade) addonTag(name string) (string, error) {
 	}
 	var wanted map[string]any
 	err = yaml.Unmarshal(document, &wanted)
-	return cmp.Or(node.SettingAt(wanted, "dns.imageTag"), u.imageTag(name)), err
+	return cmp.Or(node.SettingAt(wanted, "dns.imageTag"), u.ImageTag(name)), err
 }
 
 // runOnFirstMaster runs a kubeadm script on the first master.

@@ -20,7 +20,7 @@ import (
 // crossing is an upgrade from etcd 3.6.8 to 3.7. Its cut points are those of the etcd step.
 func crossing(t *testing.T) (scenario.Workflow, string) {
 	c, dirs := clusters.Prod(), scenario.BaseDirs(t)
-	f := upgrading("etcd step", scenario.WithEtcd37(t, c, dirs[0], "3.6.18-0"), scenario.InstalledState(t, c, c), dirs)
+	f := upgrading("etcd step", scenario.WithEtcd37(t, c, dirs[0], "3.6.18-0"), scenario.InstalledWithOldEtcd(t, c), dirs)
 	f.About = func(c sim.Call) bool {
 		return slices.ContainsFunc([]string{"etcd-step", "manifest-etcd", "move leader"}, func(of string) bool { return strings.Contains(c.Name, of) })
 	}
@@ -59,7 +59,7 @@ func TestEtcdStepComesFirst(t *testing.T) {
 			t.Fatal(err, bad)
 		}
 		scenario.CompareWith(t, f.Name, plan, changed)
-		if want := strings.Fields(strings.Repeat("3.6.8 3.6.18 ", 3) + strings.Repeat("3.6.18 3.7.3 ", 3)); !slices.Equal(seen, want) {
+		if want := strings.Fields(strings.Repeat("3.6.8 3.6.18 ", 3) + strings.Repeat("3.6.18 3.7.5 ", 3)); !slices.Equal(seen, want) {
 			t.Errorf("the hooks saw %q, want %q", seen, want)
 		}
 		if moves := slices.DeleteFunc(w.Trace(), func(c sim.Call) bool { return !strings.Contains(c.Name, "move leader") }); len(moves) != 2 {
@@ -86,10 +86,10 @@ func TestEtcdStepStoppedAnywhere(t *testing.T) {
 func TestEtcdStepWhoseScriptIsKilled(t *testing.T) {
 	t.Parallel()
 	f, dir := crossing(t)
-	run := f.Run
+	run, old := f.Run, scenario.WithOldEtcd(t, clusters.Prod(), dir)
 	f.Run = func(ctx context.Context, w *sim.World, again bool, cut *sim.Cut) error {
 		if again {
-			_, _ = scenario.ApplyAll(ctx, w, scenario.WithoutCA(clusters.Prod()), dir, nil, nil) // it may refuse
+			_, _ = scenario.ApplyAll(ctx, w, scenario.WithoutCA(old), dir, nil, nil) // it may refuse
 		}
 		return run(ctx, w, again, cut)
 	}
@@ -127,7 +127,7 @@ func TestEtcdStepWithoutAnImage(t *testing.T) {
 		pinned.Spec.Kubeadm.ClusterConfiguration = map[string]any{"etcd": map[string]any{"local": map[string]any{"imageTag": "3.6.11-0"}}}
 		scenario.MustUpgrade(t, w, &pinned, dir)
 		scenario.MustUpgrade(t, w, c, dir)
-		if is := w.Host("cp-2").EtcdVersion(); is != "3.7.3" {
+		if is := w.Host("cp-2").EtcdVersion(); is != "3.7.5" {
 			t.Errorf("etcd is %s", is)
 		}
 	})

@@ -88,7 +88,7 @@ func (u *clusterUpgrade) targetEtcd(ctx context.Context) (string, error) {
 		return pinned, nil
 	}
 	if u.Bundle != nil || pinned != "" {
-		return u.imageTag("etcd"), nil
+		return u.ImageTag("etcd"), nil
 	}
 	ih := u.order[0]
 	if _, err := u.binariesToReplace(ctx, ih); err != nil { // only the new kubeadm knows

@@ -4,4 +4,4 @@
 
 mkdir -p -m 0700 -- "$(dirname __UPGRADE_MARKER_FILE__)"
 : > __UPGRADE_MARKER_FILE__
-sync -- __UPGRADE_MARKER_FILE__
+sync -d -- __UPGRADE_MARKER_FILE__ "$(dirname __UPGRADE_MARKER_FILE__)"

@@ -34,7 +34,7 @@ sed "s|^certificatesDir: .*|certificatesDir: $named|" "$1" >"$named/config.yaml"
 __MARK__
 for f in apiserver.crt apiserver.key; do
 	cp -- "$named/$f" __PKI_DIR__/$f.ha-install
-	sync -- __PKI_DIR__/$f.ha-install
+	sync -d -- __PKI_DIR__/$f.ha-install
 done
 for f in apiserver.crt apiserver.key; do mv -f -- __PKI_DIR__/$f.ha-install __PKI_DIR__/$f; done
 rm -rf -- "$named"

@@ -248,7 +248,7 @@ func (u *clusterUpgrade) dnsUpgradable() phase.Check {
 		if err != nil {
 			return err
 		}
-		if o := installed.Obstacle(u.last().imageTag(kube.CoreDNS)); o != nil {
+		if o := installed.Obstacle(u.last().ImageTag(kube.CoreDNS)); o != nil {
 			return phase.Final(&failure.ConflictError{What: o.What, Why: o.Why, Run: o.Run})
 		}
 		return nil

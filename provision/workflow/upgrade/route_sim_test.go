@@ -42,7 +42,7 @@ func bundleOf(t *testing.T, dir, version string) string {
 	file := filepath.Join(dir, version+".tar")
 	scenario.WriteBundleFor(t, file, version, map[string]string{"": "0"}, bundle.Item{
 		Path: "images/etcd.tar", Kind: bundle.KindImage, Roles: []inventory.Role{inventory.RoleControlPlane}, Mode: 0o644,
-		Images: []string{"registry.k8s.io/etcd:" + sim.EtcdOf(version) + "-0"},
+		Images: []string{"registry.k8s.io/etcd:" + sim.OldEtcd},
 	})
 	return file
 }
@@ -118,7 +118,7 @@ func TestTwoMinorsRestartNothingTwiceThatCanWait(t *testing.T) {
 				t.Errorf("%s ran %d times, want %d", id, n, want)
 			}
 		}
-		if v := w.Host("cp-1").EtcdVersion(); v != "3.7.3" {
+		if v := w.Host("cp-1").EtcdVersion(); v != "3.7.5" {
 			t.Errorf("etcd is %s", v)
 		}
 		if tally, err := scenario.ApplyAll(t.Context(), w, scenario.WithoutCA(j.Cluster), j.dir, nil, nil); err != nil || tally.Changed > 0 {

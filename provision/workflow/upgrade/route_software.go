@@ -204,8 +204,8 @@ func (u *clusterUpgrade) readProxyVersion(ctx context.Context, client *kube.Clie
 // restart every master for.
 func (u *clusterUpgrade) takeEtcdStepAlong(ctx context.Context) (err error) {
 	next := u.onward[0]
-	own, _ := release.ParseEtcd(u.imageTag("etcd"))
-	then, _ := release.ParseEtcd(next.imageTag("etcd"))
+	own, _ := release.ParseEtcd(u.ImageTag("etcd"))
+	then, _ := release.ParseEtcd(next.ImageTag("etcd"))
 	if !release.BelowEtcdFloor(own, then) {
 		return nil
 	}

@@ -2,8 +2,6 @@ package upgrade
 
 import (
 	"context"
-	"path"
-	"strings"
 	"time"
 
 	"github.com/ha-install/ha-install/inventory"
@@ -99,6 +97,7 @@ func upgradeWith(k *node.Kit, o Options) *clusterUpgrade {
 	if o.DrainTimeout == 0 {
 		o.DrainTimeout = cordon.DefaultDrainTimeout
 	}
+	k.Upgrades = true
 	o.WorkersAtOnce = max(o.WorkersAtOnce, 1)
 	drainer := &cordon.Drainer{
 		Session: k.Session, Owner: upgradeCordonOwner, Workloads: o.Workloads,
@@ -117,19 +116,4 @@ func (u *clusterUpgrade) changesMinor(ih inventory.Host) bool {
 // needsDrain reports whether the Node is drained before its upgrade.
 func (u *clusterUpgrade) needsDrain(ih inventory.Host) bool {
 	return u.changesMinor(ih) && !u.StopsOnlyNode() || u.nodes[ih.Name].staleCheckpoints
-}
-
-// imageTag is the tag of the bundle's image of that name; "" when there is none.
-func (u *clusterUpgrade) imageTag(of string) string {
-	if u.Bundle == nil {
-		return ""
-	}
-	for _, item := range u.Bundle.For(inventory.RoleControlPlane) {
-		for _, image := range item.Images {
-			if name, tag, ok := strings.Cut(path.Base(image), ":"); ok && name == of && item.Purpose != bundle.PurposeEtcdStep {
-				return tag
-			}
-		}
-	}
-	return ""
 }

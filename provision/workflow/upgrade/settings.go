@@ -97,7 +97,7 @@ func (u *clusterUpgrade) pendingOnMaster(ctx context.Context, ih inventory.Host,
 	if err != nil {
 		return nil, err
 	}
-	document, err := kubeadm.ClusterConfiguration(u.Cluster, true)
+	document, err := u.wantedConfig()
 	if err != nil {
 		return nil, err
 	}
@@ -212,6 +212,11 @@ func inventoryDiff(is, wanted string) string {
 	return udiff.Unified("the cluster", "the inventory", is, wanted)
 }
 
+// wantedConfig returns the ClusterConfiguration that the upgrade ends with.
+func (u *clusterUpgrade) wantedConfig() ([]byte, error) {
+	return kubeadm.Init{EtcdExisting: true, EtcdTag: u.EtcdTag()}.ClusterConfiguration(u.Cluster)
+}
+
 // storedConfig is what kubeadm-config holds.
 type storedConfig struct {
 	document, version, comparable string
@@ -236,7 +241,7 @@ func (u *clusterUpgrade) clusterConfigs(ctx context.Context) (running storedConf
 		}
 	}
 	running.comparable = string(is)
-	document, err := kubeadm.ClusterConfiguration(u.Cluster, true)
+	document, err := u.wantedConfig()
 	if err != nil {
 		return running, "", err
 	}

@@ -15,7 +15,7 @@ beside() {
 	waiting "$1" | while read -r f; do
 		ln -f -- "$1/$f" "/$f.ha-install" 2>/dev/null && continue
 		cp -p -- "$1/$f" "/$f.ha-install"
-		sync -- "/$f.ha-install"
+		sync -d -- "/$f.ha-install"
 	done
 }
 settle() { waiting "$1" | while read -r f; do mv -f -- "/$f.ha-install" "/$f"; done; }

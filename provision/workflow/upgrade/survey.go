@@ -235,7 +235,7 @@ func (u *clusterUpgrade) computeTargetID(ctx context.Context) (string, error) {
 	if err != nil || running.version != to {
 		return to, err
 	}
-	documents, err := u.Documents(u.Cluster.ControlPlanes()[0], kubeadm.Init{EtcdExisting: true})
+	documents, err := u.Documents(ctx, u.Cluster.ControlPlanes()[0], kubeadm.Init{EtcdExisting: true})
 	if err != nil {
 		return "", err
 	}

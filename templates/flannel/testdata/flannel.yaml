@@ -117,7 +117,7 @@ spec:
           value: 198.51.100.100
         - name: KUBERNETES_SERVICE_PORT
           value: "6443"
-        image: ghcr.io/flannel-io/flannel:v0.28.10
+        image: ghcr.io/flannel-io/flannel:v0.29.0
         name: kube-flannel
         resources:
           requests:

@@ -7,12 +7,25 @@ import (
 	"k8s.io/apimachinery/pkg/util/version"
 )
 
+// OldEtcd is the tag that kubeadm 1.36 names. Bundles and clusters of earlier programs have it.
+const OldEtcd = "3.6.8-0"
+
 // EtcdOf returns the version of etcd that comes with a version of Kubernetes.
 func EtcdOf(kubernetes string) string {
 	if v, err := version.ParseSemantic(kubernetes); err == nil && v.Minor() >= 37 {
-		return "3.7.3"
+		return "3.7.5"
 	}
-	return "3.6.8"
+	return "3.6.18"
+}
+
+// kubeadmsEtcd is the tag that kubeadm writes unless its documents name one. It is that of EtcdOf, so
+// that most bundles need no etcd. A host that has got the image of OldEtcd has the kubeadm that names it.
+func (h *Host) kubeadmsEtcd(kubernetes string) string {
+	tag := EtcdOf(kubernetes) + "-0"
+	if strings.HasPrefix(tag, "3.6.") && h.Images["registry.k8s.io/etcd:"+OldEtcd] != "" {
+		return OldEtcd
+	}
+	return tag
 }
 
 // EtcdVersion is the version of the etcd that last started on the host.

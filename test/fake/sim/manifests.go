@@ -34,7 +34,7 @@ func (h *Host) EtcdManifest(config string) error {
 	if err := yaml.Unmarshal([]byte(h.document(config, "ClusterConfiguration")), &of); err != nil {
 		return err
 	}
-	tag := EtcdOf(h.versionIn(config)) + "-0"
+	tag := h.kubeadmsEtcd(h.versionIn(config))
 	if local := of.Etcd.Local; local != nil && local.ImageTag != "" {
 		tag = local.ImageTag
 	}

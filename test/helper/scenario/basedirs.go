@@ -1,6 +1,7 @@
 package scenario
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"io"
@@ -65,13 +66,17 @@ func WriteBundleFor(t testing.TB, file, version string, distributions map[string
 	t.Helper()
 	var sources []bundle.Source
 	add := func(item bundle.Item, content string) {
-		if item.Kind != bundle.KindAddon {
-			item.Version = "1"
-		}
+		item.Version = cmp.Or(item.Version, "1")
 		sources = append(sources, bundle.Source{Item: item, Open: func() (io.ReadCloser, error) { return io.NopCloser(strings.NewReader(content)), nil }})
 	}
 	for _, name := range []string{"kubeadm", "kubelet", "containerd"} {
-		add(bundle.Item{Path: "binary/" + name, Kind: bundle.KindBinary, Roles: nodeRoles, Mode: 0o755, Dest: "/usr/local/bin/" + name}, "the program "+name+" "+version)
+		item := bundle.Item{Path: "binary/" + name, Kind: bundle.KindBinary, Roles: nodeRoles, Mode: 0o755, Dest: "/usr/local/bin/" + name}
+		content := "the program " + name + " " + version
+		if i := slices.IndexFunc(images, func(given bundle.Item) bool { return given.Path == item.Path }); i >= 0 { // only its version counts
+			item.Version, content = images[i].Version, "the program "+name+" "+images[i].Version
+			images = slices.Delete(slices.Clone(images), i, i+1)
+		}
+		add(item, content)
 	}
 	for i, name := range []string{"pause", "echo", "kube-router"} {
 		ref, digest := "registry.k8s.io/"+name+":1", fmt.Sprintf("sha256:%064d", i+1)

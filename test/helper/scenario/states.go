@@ -33,16 +33,22 @@ func BuildState(t *testing.T, c *inventory.Cluster, f func(t *testing.T, w *sim.
 // tests start from the same state, so it is cached.
 func InstalledState(t *testing.T, have, c *inventory.Cluster) *sim.State {
 	t.Helper()
-	of, err := json.Marshal([]*inventory.Cluster{have, c})
+	return stateOnce(t, "", []*inventory.Cluster{have, c}, func() *sim.State {
+		dirs := BaseDirs(t)
+		return BuildState(t, c, func(t *testing.T, w *sim.World) { MustApply(t, w, have, dirs[0]) })
+	})
+}
+
+// stateOnce builds one state for each variant of the same inventories.
+func stateOnce(t *testing.T, variant string, inventories []*inventory.Cluster, build func() *sim.State) *sim.State {
+	t.Helper()
+	of, err := json.Marshal(inventories)
 	if err != nil {
 		t.Fatal(err)
 	}
-	first, _ := stateCache.LoadOrStore(string(of), &cachedState{})
+	first, _ := stateCache.LoadOrStore(variant+string(of), &cachedState{})
 	made := first.(*cachedState)
-	made.Do(func() {
-		dirs := BaseDirs(t)
-		made.state = BuildState(t, c, func(t *testing.T, w *sim.World) { MustApply(t, w, have, dirs[0]) })
-	})
+	made.Do(func() { made.state = build() })
 	if made.state == nil {
 		t.Fatal("building the cluster failed: see the first test that needed it")
 	}

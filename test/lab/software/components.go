@@ -3,8 +3,6 @@ package main
 import (
 	"path"
 	"strings"
-
-	"github.com/ha-install/ha-install/test/lab"
 )
 
 // component is a set of commands that one module builds.
@@ -25,14 +23,6 @@ type component struct {
 	cgoTags  string // if set, it is linked statically with C libraries
 	// says is a command line of the result that must print version.
 	says string
-}
-
-// moduleVersion is the source that is compiled.
-func (c component) moduleVersion() string {
-	if c.name == "kubernetes" && c.version == lab.NextVersion {
-		return lab.NextSource
-	}
-	return c.version
 }
 
 // names are the files that a build gives.
@@ -121,9 +111,10 @@ func flannelComponent(version string) component {
 		without:  module + "/pkg/backend/udp"} // for debugging, and the only one with C in it
 }
 
-// kubeRouterComponent stands in for the newer release that users get, which module proxies do not serve.
-func kubeRouterComponent() component {
-	return component{name: "kube-router", version: "v2.1.0", packages: []string{"github.com/ha-install/ha-install/test/lab/software/kube-router"}}
+func kubeRouterComponent(version string) component {
+	const module = "github.com/cloudnativelabs/kube-router/v2"
+	return component{name: "kube-router", version: version, modules: []string{module}, tolerant: true, says: "kube-router --version",
+		packages: []string{module + "/cmd/kube-router"}, vars: []string{module + "/pkg/version.Version=" + version}}
 }
 
 func pauseComponent(tag string) component {

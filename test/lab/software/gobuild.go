@@ -181,7 +181,7 @@ func (w *workshop) source(c component) string {
 // component's directory but tests.
 func (w *workshop) key(c component) (string, error) {
 	h := sha256.New()
-	fmt.Fprintln(h, runtime.Version(), w.arch, c.moduleVersion(), c.packages, c.rename, c.ldflags())
+	fmt.Fprintln(h, runtime.Version(), w.arch, c.version, c.packages, c.rename, c.ldflags())
 	err := filepath.WalkDir(w.source(c), func(path string, d fs.DirEntry, err error) error {
 		if errors.Is(err, fs.ErrNotExist) && len(c.modules) > 0 {
 			return nil

@@ -9,6 +9,7 @@
 //	go run ./test/lab/software -conformance    Kubernetes' test suite and its images; no bundle
 //	go run ./test/lab/software -tenants        a PostgreSQL operator, its database and its storage; no bundle
 //	go run ./test/lab/software -cilium         also Cilium's images and chart
+//	go run ./test/lab/software -released       also the versions that earlier programs install
 //	go run ./test/lab/software -application    also what the manual's first application downloads; needs micromamba
 //	go run ./test/lab/software COMMAND...      serve the mirror while a command runs; no bundle
 //
@@ -33,13 +34,14 @@ import (
 
 func main() {
 	var versions, distributions names
-	flag.Var(&versions, "k8s", "a Kubernetes release, newest, next (the minor after the tested ones), or first-patch (of the lab's minor); may be given several times")
+	flag.Var(&versions, "k8s", "a Kubernetes release, newest, or earlier-patch (from which a test upgrades); may be given several times")
 	flag.Var(&distributions, "distribution", "release whose packages are published (\"trixie\"), or a file of its apt sources; may be given several times (default: this machine's)")
 	tested := flag.Int("tested", 1, "how many of the newest tested releases to add")
 	conformance := flag.Bool("conformance", false, "build only Kubernetes' conformance suite and its images, for the lab's release")
 	tenants := flag.Bool("tenants", false, "build only the manifests and images of the lab's tenants")
 	arm64 := flag.Bool("arm64", false, "also cross-compile what an arm64 worker runs of the lab's release, into a copy of the mirror")
 	withCilium := flag.Bool("cilium", false, "also put Cilium into the mirror")
+	released := flag.Bool("released", false, "also put what earlier programs install into the mirror")
 	application := flag.Bool("application", false, "also build the manifests and images of the manual's first application")
 	flag.Parse()
 	for i := range min(*tested, len(inventory.TestedVersions)) {
@@ -58,6 +60,9 @@ func main() {
 		err = w.run(ctx, versions, distributions, flag.Args())
 		if err == nil && *withCilium {
 			err = w.publishCilium(ctx)
+		}
+		if err == nil && *released {
+			err = w.publishReleased(ctx)
 		}
 		if err == nil && *application {
 			err = w.publishApplication(ctx, filepath.Join(w.cache, lab.ApplicationDir))
@@ -122,10 +127,8 @@ func (w *workshop) bundle(ctx context.Context, r upstream.Request, file string) 
 
 func resolve(ctx context.Context, version string) (string, error) {
 	switch version {
-	case "first-patch":
-		return fmt.Sprintf("v1.%d.1", inventory.NewestTestedMinor()), nil
-	case "next":
-		return lab.NextVersion, nil
+	case "earlier-patch":
+		return lab.EarlierPatch, nil
 	case "newest":
 		all, err := releasesOf(ctx, kubernetesModule)
 		if err != nil {

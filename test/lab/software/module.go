@@ -24,7 +24,7 @@ func (w *workshop) generateModule(ctx context.Context, c component, dir string) 
 	if err != nil {
 		return err
 	}
-	file, err := output(ctx, os.TempDir(), "go", "list", "-m", "-f", "{{.GoMod}}", c.modules[0]+"@"+c.moduleVersion())
+	file, err := output(ctx, os.TempDir(), "go", "list", "-m", "-f", "{{.GoMod}}", c.modules[0]+"@"+c.version)
 	if err != nil {
 		return err
 	}
@@ -52,13 +52,13 @@ func goMod(c component, ours, theirs string) string {
 	}
 	required = slices.DeleteFunc(required, func(line string) bool { return strings.HasPrefix(line, kubernetesModule+" ") })
 	for _, module := range c.modules {
-		required = append(required, module+" "+c.moduleVersion())
+		required = append(required, module+" "+c.version)
 	}
 	var text strings.Builder
 	fmt.Fprintf(&text, "module lab\n\n%s\n\n", strings.Join(ourGo.FindAllString(ours, -1), "\n"))
 	for _, m := range staging.FindAllStringSubmatch(theirs, -1) {
 		fmt.Fprintf(&text, "exclude %s v0.0.0\n", m[1])
-		required = append(required, m[1]+" v0"+strings.TrimPrefix(c.moduleVersion(), "v1"))
+		required = append(required, m[1]+" v0"+strings.TrimPrefix(c.version, "v1"))
 	}
 	for _, line := range required {
 		fmt.Fprintln(&text, "require", line)

@@ -16,21 +16,18 @@ import (
 	"github.com/ha-install/ha-install/provision/software/distribution"
 	"github.com/ha-install/ha-install/provision/software/release"
 	"github.com/ha-install/ha-install/provision/software/upstream"
-	"github.com/ha-install/ha-install/templates"
 	"github.com/ha-install/ha-install/test/fake/mirror"
 )
 
 // imageFormat is part of every publication's key. Raise it when the same programs give other files.
 const imageFormat = "2"
 
-// etcdStep is the patch that upgrades to etcd 3.7 pass through.
-const etcdStep = "3.6.12-0"
-
 // publication is a component, and what its makers publish of it.
 type publication struct {
 	component
 	files  func(version string, all mirror.Architectures, programs mirror.Files) error
 	images []image
+	alias  string // tells a second publication of the component from the first
 }
 
 // image is a container image with some of a component's programs.
@@ -54,7 +51,7 @@ func (w *workshop) publishAll(ctx context.Context, versions, distributions []str
 	all.Go(func() error { return w.publishEach(ctx, w.shared()) })
 	all.Go(func() (err error) {
 		published, err = w.publishPackages(ctx, own, distributions)
-		return errors.Join(err, w.publishBusyBox(ctx))
+		return errors.Join(err, w.publishBusyBox(ctx, upstream.BusyBoxImage))
 	})
 	all.Go(func() error {
 		for _, version := range versions { // one at a time, because releases share components
@@ -71,6 +68,7 @@ func (w *workshop) publishAll(ctx context.Context, versions, distributions []str
 // shared lists what does not depend on the Kubernetes release.
 func (w *workshop) shared() []publication {
 	_, flannel, _ := strings.Cut(upstream.FlannelImage, ":")
+	_, kubeRouter, _ := strings.Cut(upstream.KubeRouterImage, ":")
 	return []publication{
 		{component: containerdComponent(upstream.Containerd), files: w.mirror.Containerd},
 		{component: runcComponent(upstream.Runc), files: w.mirror.Runc},
@@ -80,7 +78,7 @@ func (w *workshop) shared() []publication {
 			Image: mirror.Image{Ref: upstream.FlannelImage, Entrypoint: []string{"/opt/bin/flanneld"}, Zstd: true},
 			dir:   "opt/bin/", programs: []string{"flanneld", "install-conf"}, iptables: true,
 		}}},
-		{component: kubeRouterComponent(), images: []image{{
+		{component: kubeRouterComponent(kubeRouter), images: []image{{
 			Image: mirror.Image{Ref: upstream.KubeRouterImage, Entrypoint: []string{"/usr/local/bin/kube-router"}, Zstd: true},
 			dir:   "usr/local/bin/", programs: []string{"kube-router"}, iptables: true,
 		}}},
@@ -104,9 +102,10 @@ func (w *workshop) publishRelease(ctx context.Context, version string) error {
 		img := image{Image: mirror.Image{Ref: ref, Entrypoint: []string{"/" + name}, Zstd: name != "pause"}, programs: []string{name}}
 		switch name {
 		case "etcd":
-			list = append(list, w.etcd(cmp.Or(templates.EtcdTag(version), tag)))
+			list = append(list, w.etcd(upstream.EtcdFor(version, tag)))
 			if v, err := release.ParseEtcd(tag); err == nil && v.Minor == 7 && !w.installOnly {
-				list = append(list, etcdServer(etcdStep))
+				_, step, _ := strings.Cut(upstream.EtcdStepImage, ":")
+				list = append(list, w.etcd(step)) // with its tools, because it is also the etcd of older releases
 			}
 		case "coredns":
 			list = append(list, publication{component: corednsComponent(tag), images: []image{img}})
@@ -128,16 +127,6 @@ func (w *workshop) etcd(tag string) publication {
 	}}}
 }
 
-// etcdServer is an image without the tools.
-func etcdServer(tag string) publication {
-	version, _, _ := strings.Cut(tag, "-")
-	c := etcdComponent("v" + version)
-	c.modules, c.packages = c.modules[:1], c.packages[:1]
-	return publication{component: c, images: []image{{
-		Image: mirror.Image{Ref: "registry.k8s.io/etcd:" + tag, Zstd: true}, dir: "usr/local/bin/", programs: []string{"etcd"},
-	}}}
-}
-
 func (w *workshop) publishEach(ctx context.Context, list []publication) error {
 	all, ctx := errgroup.WithContext(ctx)
 	for _, p := range list {
@@ -146,7 +135,7 @@ func (w *workshop) publishEach(ctx context.Context, list []publication) error {
 			if err != nil {
 				return err
 			}
-			return w.once(p.name+" "+p.version, fmt.Sprint(b.key, p.images, w.iptables), func() error { return w.publish(p, b) })
+			return w.once(p.name+" "+p.version+p.alias, fmt.Sprint(b.key, p.images, w.iptables), func() error { return w.publish(p, b) })
 		})
 	}
 	return all.Wait()

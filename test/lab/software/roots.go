@@ -12,11 +12,11 @@ import (
 	"maps"
 	"os"
 	"os/exec"
+	"path"
 	"path/filepath"
 	"slices"
 	"strings"
 
-	"github.com/ha-install/ha-install/provision/software/upstream"
 	"github.com/ha-install/ha-install/test/fake/mirror"
 )
 
@@ -157,13 +157,13 @@ func layerOf(entries ...tar.Header) []byte {
 }
 
 // publishBusyBox makes the probe's base image from busybox-static.
-func (w *workshop) publishBusyBox(ctx context.Context) error {
+func (w *workshop) publishBusyBox(ctx context.Context, ref string) error {
 	const file = "/bin/busybox"
 	program, err := os.ReadFile(w.sysroot + file)
 	if err != nil {
 		return fmt.Errorf("%w; run make deps", err)
 	}
-	return w.once("busybox", upstream.BusyBoxImage+string(program), func() error {
+	return w.once(path.Base(ref), string(program), func() error {
 		applets, err := output(ctx, "", file, "--list")
 		if err != nil {
 			return err
@@ -175,6 +175,6 @@ func (w *workshop) publishBusyBox(ctx context.Context) error {
 			}
 		}
 		layers := [][]byte{mirror.Tar("bin/", mirror.Files{"busybox": program}), layerOf(links...)}
-		return w.mirror.Image(mirror.Image{Ref: upstream.BusyBoxImage, Layers: layers}, mirror.Architectures{w.arch})
+		return w.mirror.Image(mirror.Image{Ref: ref, Layers: layers}, mirror.Architectures{w.arch})
 	})
 }

@@ -112,10 +112,8 @@ func TestClientGoIsCompiledOnce(t *testing.T) {
 		}
 		return slices.Sorted(slices.Values(below.FindAllString(string(mod), -1)))
 	}
-	for _, dir := range []string{"flannel", "kube-router"} {
-		if diff := cmp.Diff(pins("../../.."), pins(dir)); diff != "" || len(pins(dir)) != 7 {
-			t.Errorf("`go get` our versions in %s: %s", dir, diff)
-		}
+	if diff := cmp.Diff(pins("../../.."), pins("flannel")); diff != "" || len(pins("flannel")) != 7 {
+		t.Errorf("`go get` our versions in flannel: %s", diff)
 	}
 }
 

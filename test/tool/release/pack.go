@@ -12,7 +12,7 @@ import (
 )
 
 // nfpm is run by version, which keeps it out of go.mod.
-const nfpm = "github.com/goreleaser/nfpm/v2/cmd/nfpm@v2.49.1"
+const nfpm = "github.com/goreleaser/nfpm/v2/cmd/nfpm@v2.49.2"
 
 // listFiles returns the relative names of the files below dir, sorted.
 func listFiles(dir string) (names []string, err error) {

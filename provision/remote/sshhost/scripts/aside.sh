@@ -5,7 +5,7 @@ if [ -e "$1" ] || [ -L "$1" ]; then
 		echo "$2 is there already" >&2
 		exit 1
 	fi
-	mv -T -- "$1" "$2" && sync -- "$(dirname -- "$2")" && echo moved
+	mv -T -- "$1" "$2" && sync -d -- "$(dirname -- "$2")" && echo moved
 elif [ -e "$2" ] || [ -L "$2" ]; then
 	echo moved
 fi

@@ -19,7 +19,7 @@ verify() {
 
 harden() {
 	part "$1"
-	sync -- "$t" || exit 1
+	sync -d -- "$t" || exit 1
 }
 
 place() {
@@ -30,7 +30,7 @@ place() {
 flush() {
 	if [ "${1%/*}" != "$last" ]; then
 		last=${1%/*}
-		sync -- "$last/" || exit 1
+		sync -d -- "$last/" || exit 1
 	fi
 }
 

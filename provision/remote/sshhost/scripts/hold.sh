@@ -77,9 +77,9 @@ raise() {
 		return
 	fi
 	printf '%s\n' "$fence" >"$dir/fence.part" && printf '%s\n' "$mine" >"$dir/by.part" &&
-		printf '%s\n' "$1" >"$dir/epoch.part" && sync "$dir/fence.part" "$dir/by.part" "$dir/epoch.part" &&
+		printf '%s\n' "$1" >"$dir/epoch.part" && sync -d "$dir/fence.part" "$dir/by.part" "$dir/epoch.part" &&
 		mv -f "$dir/by.part" "$dir/by" && mv -f "$dir/fence.part" "$dir/fence" &&
-		mv -f "$dir/epoch.part" "$dir/epoch" && sync "$dir" || exit 1
+		mv -f "$dir/epoch.part" "$dir/epoch" && sync -d "$dir" || exit 1
 	exec 7>&- 8>&-
 	echo raised
 }
@@ -89,7 +89,7 @@ note() {
 	if [ "$2" = sync ]; then dirty=1; fi
 	if [ "$dirty" = 1 ]; then
 		if read -r -t 0; then return; fi # more is to come
-		sync "$journal" || return
+		sync -d "$journal" || return
 		dirty=0
 	fi
 	echo "noted $1"

@@ -25,7 +25,7 @@ answer() {
 mkdir -p -- "$dir" || exit 1
 answer && exit 0
 printf %s "${run%.}" >"$dir/run" && printf '%s\n' "$3" >"$dir/end" && : >>"$dir/output" &&
-	sync "$dir/run" "$dir/end" "$dir/output" "$dir" || exit 1
+	sync -d "$dir/run" "$dir/end" "$dir/output" "$dir" || exit 1
 if systemd-run --quiet --collect --unit="$unit" --description="ha-install ${dir##*/}" \
 	--property="ExecStopPost=/bin/sh $dir/end" /bin/sh "$dir/run" >"$dir/start" 2>&1; then
 	echo new

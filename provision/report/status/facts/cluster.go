@@ -13,6 +13,7 @@ import (
 	"github.com/ha-install/ha-install/provision/kube/clusterdns"
 	"github.com/ha-install/ha-install/provision/kube/unlisted"
 	"github.com/ha-install/ha-install/provision/remote/host"
+	"github.com/ha-install/ha-install/provision/report/versions"
 	"github.com/ha-install/ha-install/provision/run/gatekeeper"
 	"github.com/ha-install/ha-install/provision/step/addons"
 )
@@ -41,6 +42,7 @@ type Details struct {
 	Lifetime       time.Duration     // of the masters' certificates
 	Limit          time.Duration     // of this round
 	Adopted        bool
+	EtcdSource     versions.EtcdSource
 	Unlisted       unlisted.Nodes
 	Edits          []drift.Finding // of ConfigMaps
 	LockedOut      bool

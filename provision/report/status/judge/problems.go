@@ -44,6 +44,7 @@ func Cluster(st *facts.Cluster) Verdict {
 	}
 	c.members()
 	c.alarms()
+	c.etcdVersions()
 	c.clocks()
 	if st.LinkRoundTrip > 0 {
 		c.Warnings = append(c.Warnings, fmt.Sprintf("the link from this machine is slow: a round trip takes %s; this is no fault of the cluster", st.LinkRoundTrip.Duration()))

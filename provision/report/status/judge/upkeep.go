@@ -1,6 +1,7 @@
 package judge
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 
@@ -42,4 +43,13 @@ func (c *evaluation) defragmentation(h facts.Host) {
 	if trouble := timerTrouble(h, h.Defragmentation, c.st.Lifetime, c.st.At); trouble != "" {
 		c.warn("%s: automatic defragmentation of etcd: %s", h.Name, trouble)
 	}
+}
+
+// etcdVersions warns of members that run a version which is known to lose data.
+func (c *evaluation) etcdVersions() {
+	running := map[string]string{}
+	for _, m := range c.st.Quorum.Members {
+		running[cmp.Or(m.Host, m.Name)] = m.Version
+	}
+	c.Warnings = append(c.Warnings, c.st.EtcdSource.Warnings(running)...)
 }

@@ -12,6 +12,7 @@ import (
 	"github.com/ha-install/ha-install/provision/etcd"
 	"github.com/ha-install/ha-install/provision/kube"
 	"github.com/ha-install/ha-install/provision/report/status/facts"
+	"github.com/ha-install/ha-install/provision/report/versions"
 	"github.com/ha-install/ha-install/provision/run/gatekeeper"
 	"github.com/ha-install/ha-install/provision/run/session"
 	"github.com/ha-install/ha-install/provision/step/addons"
@@ -125,6 +126,7 @@ func newStatus(c *inventory.Cluster, began time.Time) facts.Cluster {
 			BackupsAsked:   !c.Spec.Backup.ByDefault(),
 			Lifetime:       c.CertificateLifetime(),
 			Adopted:        c.IsAdopted(),
+			EtcdSource:     versions.EtcdSourceOf(c),
 		},
 	}
 }

@@ -52,13 +52,13 @@ func New(t *testing.T) *mirror.Mirror {
 		m.Containerd(upstream.Containerd, Both, Programs("containerd", "containerd-shim-runc-v2", "ctr", "containerd-stress")),
 		m.Runc(upstream.Runc, Both, Programs("runc")),
 		m.CNIPlugins(upstream.CNIPlugins, Both, Programs("bridge", "host-local", "loopback", "portmap", "vlan")),
-		m.Etcd("v3.7.3", Both, Programs("etcd", "etcdctl", "etcdutl")),
+		m.Etcd("v3.7.5", Both, Programs("etcd", "etcdctl", "etcdutl")),
 		m.Put("raw.githubusercontent.com/kubernetes/kubernetes/"+Version+"/cmd/kubeadm/app/constants", mirror.Files{
 			"constants.go": []byte("\tDefaultEtcdVersion = \"3.7.0-0\"\n\tCoreDNSVersion = \"v1.14.99\"\n\tPauseVersion = \"3.10.99\"\n"),
 		}),
 		Packages(m, distribution.All()[0], ""),
 	)
-	for _, ref := range slices.Concat(images, []string{"registry.k8s.io/etcd:3.6.8-0", "registry.k8s.io/etcd:3.6.12-0", "registry.k8s.io/etcd:3.7.3-0",
+	for _, ref := range slices.Concat(images, []string{"registry.k8s.io/etcd:3.6.8-0", upstream.EtcdStepImage, "registry.k8s.io/etcd:3.7.5-0",
 		upstream.BusyBoxImage, upstream.FlannelImage, upstream.FlannelPluginImage, upstream.KubeRouterImage}) {
 		err = errors.Join(err, m.Image(mirror.Image{Ref: ref, Layers: [][]byte{mirror.Tar("", mirror.Files{"flannel": []byte(ref)})}}, Both))
 	}

@@ -8,8 +8,8 @@ tool (
 )
 
 require (
-	github.com/chromedp/cdproto v0.162.8
-	github.com/chromedp/chromedp v0.25.0
+	github.com/chromedp/cdproto v0.162.10
+	github.com/chromedp/chromedp v0.25.2
 	github.com/hinshun/vt10x v0.0.0-20220301184237-5011da428d02
 )
 
