@@ -4,6 +4,7 @@ package inventory
 
 import (
 	"strings"
+	"sync/atomic"
 	"time"
 
 	"github.com/ha-install/ha-install/inventory/strictyaml"
@@ -30,6 +31,8 @@ type Cluster struct {
 	sum    string
 	node   string            // the path of the host that For was called with
 	former *EndpointSettings // see WithFormer
+
+	defaults *atomic.Pointer[Defaults] // see ForRun
 }
 
 // SHA256 is the sum of the file that the inventory was parsed from, as

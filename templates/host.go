@@ -39,6 +39,7 @@ func HostFiles(c *inventory.Cluster, h inventory.Host, bundled ...string) ([]Fil
 			embedded("10-kubeadm.conf", "/etc/systemd/system/kubelet.service.d/10-kubeadm.conf"),
 		)
 	}
+	list = append(list, limitFiles(c, h)...)
 	if c.Spec.Network.CNI.Plugin == inventory.CNIFlannel {
 		list = append(list, embedded("10-flannel.conflist", FlannelConflistPath))
 	}
@@ -54,7 +55,7 @@ func HostFiles(c *inventory.Cluster, h inventory.Host, bundled ...string) ([]Fil
 
 // JoinFiles are the part of HostFiles that leaves the host's runtime and units alone.
 func JoinFiles(c *inventory.Cluster, h inventory.Host) []File {
-	return []File{embedded("modules.conf", "/etc/modules-load.d/ha-install.conf"), {Path: SysctlPath, Mode: 0o644, Content: sysctls(c.For(h))}, nodeName(h)}
+	return []File{embedded("modules.conf", "/etc/modules-load.d/ha-install.conf"), {Path: SysctlPath, Mode: 0o644, Content: sysctls(c.For(h))}, nodeName(c, h)}
 }
 
 // KubeletArguments are the arguments of the kubelet in kubeadm's drop-in.
@@ -68,11 +69,11 @@ func OurKubelet() File {
 
 // nodeName pins the Node's name, which kubeadm does only if the host has another one. It extends a
 // variable of 10-kubeadm.conf, so it also works with the units of upstream's packages.
-func nodeName(h inventory.Host) File {
+func nodeName(c *inventory.Cluster, h inventory.Host) File {
 	return File{Path: NodeNamePath, Mode: 0o644, Content: fmt.Appendf(nil, `# Written by ha-install: the Node keeps its name if the host gets another.
 [Service]
-Environment="KUBELET_CONFIG_ARGS=--config=/var/lib/kubelet/config.yaml --hostname-override=%s"
-`, h.Name)}
+Environment="KUBELET_CONFIG_ARGS=--config=/var/lib/kubelet/config.yaml --hostname-override=%s%s"
+`, h.Name, firstTaints(c, h))}
 }
 
 // sysctls turns forwarding on. A leading dash lets a setting fail: in a

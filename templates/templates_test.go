@@ -3,6 +3,7 @@ package templates
 import (
 	"bytes"
 	"fmt"
+	"os"
 	"strings"
 	"testing"
 
@@ -18,11 +19,15 @@ func TestEncryptionConfig(t *testing.T) {
 // goldenFiles compares a list of files, paths and modes included.
 func goldenFiles(t *testing.T, name string, list []File) {
 	t.Helper()
+	golden.Check(t, name, []byte(listed(list)))
+}
+
+func listed(list []File) string {
 	var out strings.Builder
 	for _, f := range list {
 		fmt.Fprintf(&out, "==> %s %04o secret=%t\n%s\n", f.Path, f.Mode, f.Secret, f.Content)
 	}
-	golden.Check(t, name, []byte(out.String()))
+	return out.String()
 }
 
 func TestGoldenFiles(t *testing.T) {
@@ -87,5 +92,15 @@ func TestHostFilesRefuseABalancer(t *testing.T) {
 	c := clusters.Prod()
 	if _, err := HostFiles(c, clusters.Host(c, "lb-1")); err == nil {
 		t.Error("host files for a balancer were accepted")
+	}
+}
+
+// The file is the golden of that commit. Never update it: put a change behind a new inventory.Default.
+func TestAClusterWithoutDefaultsGetsTheFilesOf6f389c4d(t *testing.T) {
+	c := clusters.Prod().WithDefaults(inventory.Defaults{})
+	want, err := os.ReadFile("testdata/6f389c4d/files-cp-1.txt")
+	list, failed := HostFiles(c, clusters.Host(c, "cp-1"))
+	if got := listed(list); err != nil || failed != nil || got != string(want) {
+		t.Errorf("%v, %v\n%s", err, failed, got)
 	}
 }

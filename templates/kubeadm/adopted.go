@@ -30,9 +30,13 @@ const patchDir = "/var/lib/ha-install/kubeadm/pod-patches"
 
 // PatchFiles returns the files that InitDocuments refers to. Every component has one, so
 // that no patch outlives its place in the inventory. An adopted cluster's own patch comes last, and wins.
-func PatchFiles(c *inventory.Cluster) (files []templates.File, err error) {
+// memory is that of the master, in bytes.
+func PatchFiles(c *inventory.Cluster, memory int64) (files []templates.File, err error) {
 	for _, name := range inventory.StaticPods {
 		content := cmp.Or(probePatches[name], "{}") + "\n"
+		if c.Has(inventory.DefaultResources) {
+			content += requestsPatch(name, memory)
+		}
 		if c.IsAdopted() && c.Spec.Adopted.Patches[name] != nil {
 			own, err := json.Marshal(c.Spec.Adopted.Patches[name])
 			if err != nil {

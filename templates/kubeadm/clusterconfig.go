@@ -3,6 +3,7 @@ package kubeadm
 import (
 	"cmp"
 	"slices"
+	"strconv"
 	"strings"
 	"time"
 
@@ -20,26 +21,21 @@ import (
 	"github.com/ha-install/ha-install/templates/timing"
 )
 
-const (
-	// goawayChance closes the HTTP/2 connection of one request in a thousand, so
-	// long-lived clients rebalance after a master returns.
-	goawayChance = "0.001"
-	// etcdQuota is etcd's own recommended upper bound; its default of 2 GiB
-	// ends in a NOSPACE alarm.
-	etcdQuota = "8589934592"
-)
+// goawayChance closes the HTTP/2 connection of one request in a thousand, so
+// long-lived clients rebalance after a master returns.
+const goawayChance = "0.001"
 
 func clusterConfiguration(c *inventory.Cluster, o Init) (map[string]any, error) {
 	if _, err := templates.Release(c); err != nil {
 		return nil, err
 	}
 	doc := ownClusterConfiguration(c, o)
-	raw, err := withoutEmptySections(doc, c.Spec.Kubeadm.ClusterConfiguration)
+	raw, err := withoutEmptySections(c, doc)
 	if err != nil {
 		return nil, err
 	}
 	if !c.IsAdopted() { // its volumes have worked, and must keep their names
-		raw = withVolumesMerged(doc, raw)
+		raw = withPluginsMerged(c, withVolumesMerged(doc, raw))
 	}
 	return mergeRaw("spec.kubeadm.clusterConfiguration", doc, raw)
 }
@@ -61,10 +57,12 @@ func ownClusterConfiguration(c *inventory.Cluster, o Init) *v1beta4.ClusterConfi
 		Proxy: v1beta4.Proxy{Disabled: c.Spec.Network.CNI.WithoutKubeProxy()},
 	}
 	if !c.IsAdopted() {
-		doc.Etcd.Local.ExtraArgs = []v1beta4.Arg{{Name: "quota-backend-bytes", Value: etcdQuota}}
+		quota := cmp.Or(c.Defaults().EtcdQuota, mostQuota)
+		doc.Etcd.Local.ExtraArgs = []v1beta4.Arg{{Name: "quota-backend-bytes", Value: strconv.FormatInt(quota, 10)}}
 		doc.APIServer = apiServer(c)
 		doc.ControllerManager.ExtraArgs = []v1beta4.Arg{{Name: "profiling", Value: "false"}}
 		doc.Scheduler.ExtraArgs = []v1beta4.Arg{{Name: "profiling", Value: "false"}}
+		addDefaults(c, doc)
 	}
 	if c.Spec.Failover == inventory.FailoverFast {
 		shortenTimeouts(c, doc)
@@ -165,7 +163,7 @@ func kubeletConfiguration(c *inventory.Cluster) (map[string]any, error) {
 		// A kubelet does not start with both kinds.
 		doc.ShutdownGracePeriod, doc.ShutdownGracePeriodCriticalPods = metav1.Duration{}, metav1.Duration{}
 	}
-	merged, err := mergeRaw("spec.kubeadm.kubeletConfiguration", doc, c.Spec.Kubeadm.KubeletConfiguration)
+	merged, err := mergeRaw("spec.kubeadm.kubeletConfiguration", doc, kubeletFields(c))
 	for _, field := range KubeletFieldsTooNew(c) {
 		delete(merged, field) // kubeadm would drop it, and it would seem unapplied forever
 	}

@@ -97,7 +97,7 @@ func PendingChanges(c *inventory.Cluster, group string, running []byte) ([]strin
 			owed = append(owed, path+": false, will be unset")
 		}
 	}
-	own := map[string]map[string]any{KubeletGroup: c.Spec.Kubeadm.KubeletConfiguration, KubeProxyGroup: c.Spec.Kubeadm.KubeProxyConfiguration}[group]
+	own := map[string]map[string]any{KubeletGroup: kubeletFields(c), KubeProxyGroup: c.Spec.Kubeadm.KubeProxyConfiguration}[group]
 	unmet, err := unmetOf("", own, group, wanted, running)
 	for _, path := range unmet {
 		path, _, _ = strings.Cut(strings.TrimPrefix(path, "."), "[")

@@ -12,16 +12,17 @@ import (
 	"github.com/ha-install/ha-install/templates/fields"
 )
 
-// removingSections are the only sections that remove the installer's settings when they are empty.
+// removingSections remove the installer's settings when they are empty, unless the cluster has DefaultMerging.
 // Clusters were installed that way, and would break if a new master encrypted their Secrets or
-// enforced Pod Security. Package safeguard protects all other clusters.
+// enforced Pod Security. Package safeguard protects the other clusters without that default.
 var removingSections = []string{"apiServer", "apiServer.extraArgs", "apiServer.extraVolumes"}
 
-// withoutEmptySections drops the empty sections of raw that would remove settings of own.
-func withoutEmptySections(own *v1beta4.ClusterConfiguration, raw map[string]any) (map[string]any, error) {
+// withoutEmptySections returns the inventory's fields without the empty sections that would remove settings of own.
+func withoutEmptySections(c *inventory.Cluster, own *v1beta4.ClusterConfiguration) (map[string]any, error) {
+	raw := c.Spec.Kubeadm.ClusterConfiguration
 	base, err := fields.Object(own)
 	for _, path := range fields.Emptied(base, raw) {
-		if !slices.Contains(removingSections, strings.Join(path, ".")) {
+		if EmptyAPIServerFlags(c) == "" || !slices.Contains(removingSections, strings.Join(path, ".")) {
 			raw = fields.Without(raw, path)
 		}
 	}
@@ -31,6 +32,9 @@ func withoutEmptySections(own *v1beta4.ClusterConfiguration, raw map[string]any)
 // EmptyAPIServerFlags returns the inventory path of an empty section that leaves the API server
 // without any extra flag, or "".
 func EmptyAPIServerFlags(c *inventory.Cluster) string {
+	if c.Has(inventory.DefaultMerging) {
+		return ""
+	}
 	anyFlag := map[string]any{"apiServer": map[string]any{"extraArgs": []any{true}}}
 	for _, path := range fields.Emptied(anyFlag, c.Spec.Kubeadm.ClusterConfiguration) {
 		return "spec.kubeadm.clusterConfiguration." + strings.Join(path, ".")

@@ -17,7 +17,7 @@ import (
 // patchedByKubeadm returns a component with kubeadm's probes, before and after kubeadm has applied PatchFiles.
 func patchedByKubeadm(t *testing.T, c *inventory.Cluster, name string) (before, after corev1.Container) {
 	t.Helper()
-	files, err := PatchFiles(c)
+	files, err := PatchFiles(c, LargeMaster)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -46,3 +46,29 @@ func etcdNumber(c *inventory.Cluster, flag string, otherwise int64) (int64, erro
 	}
 	return otherwise, nil
 }
+
+// The bounds of the quota that ha-install chooses. etcd recommends no more than the upper one.
+const (
+	leastQuota = 1 << 30
+	mostQuota  = 8 << 30
+)
+
+// What a master's disk holds beside etcd's data: the system with its images, and eleven audit logs of 100 MiB.
+const (
+	systemSpace   = 4 << 30
+	auditLogSpace = 1100 << 20
+)
+
+// QuotaFor returns the quota for a master with that much memory, and that large a disk for etcd, in bytes. The
+// disk must hold the database four times: itself, its defragmented copy, a backup, and the data of a restore. The
+// database must also fit into memory, of which the kernel keeps up to a quarter from MemTotal.
+func QuotaFor(memory, disk int64, sharesDisk bool) int64 {
+	if sharesDisk {
+		disk -= systemSpace + auditLogSpace
+	}
+	quota := int64(mostQuota)
+	for quota > leastQuota && (4*quota > disk || quota*3/4 > memory) {
+		quota /= 2
+	}
+	return quota
+}

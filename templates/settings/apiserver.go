@@ -7,7 +7,6 @@ import (
 
 	"github.com/ha-install/ha-install/inventory"
 	"github.com/ha-install/ha-install/templates"
-	"github.com/ha-install/ha-install/templates/kubeadm"
 )
 
 func authorizationFlags(c *component) {
@@ -56,7 +55,7 @@ func admissionFlags(c *component) {
 		c.refuse(enable, "the API server does not start with ImagePolicyWebhook unconfigured", "name your own admission-control-config-file")
 	}
 	if !slices.Contains(enabled, "NodeRestriction") {
-		c.warn(enable, "this replaces kubeadm's list, so a kubelet may change other nodes", "add NodeRestriction")
+		c.warn(enable, "without NodeRestriction, a kubelet may change other nodes", "add NodeRestriction, and do not disable it")
 	}
 	if slices.Contains(enabled, "AlwaysPullImages") && c.cluster.Spec.Software.Source != inventory.SourceInstalled {
 		c.warn(enable, "with AlwaysPullImages no pod starts from the bundle's images, not even DNS or the installer's probe", "remove it, or serve all of them from a registry mirror")
@@ -82,16 +81,10 @@ func apiServerFlags(c *component) {
 	}
 	switch flag := "encryption-provider-config"; {
 	case c.cluster.IsAdopted():
-	case !c.has(flag):
-		c.warnAt(kubeadm.EmptyAPIServerFlags(c.cluster), "this empty section removes the installer's own flags: encryption at rest, audit log and Pod Security",
-			"remove its line, unless the cluster was made with it")
 	case c.value(flag) == "":
 		c.warn(flag, "this turns encryption at rest off, which a cluster that encrypts refuses", "remove it, unless the cluster was made with it")
 	case c.value(flag) != templates.EncryptionConfigPath:
 		c.warn(flag, "Secrets are encrypted by default; backups hold only the installer's key, and Secrets written with that key need it", "remove it in a new cluster, or keep a copy of your file")
-	}
-	if c.value("kubelet-certificate-authority") != "" && c.cluster.Spec.Kubeadm.KubeletConfiguration["serverTLSBootstrap"] != true {
-		c.warn("kubelet-certificate-authority", "kubelets sign their own serving certificates, so kubectl logs and exec will fail", "set serverTLSBootstrap: true in kubeletConfiguration")
 	}
 	if c.off("enable-bootstrap-token-auth") {
 		c.warn("enable-bootstrap-token-auth", "no worker can join without bootstrap tokens", "remove it before you add or replace one")

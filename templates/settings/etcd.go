@@ -7,6 +7,9 @@ import (
 	"go.etcd.io/etcd/client/pkg/v3/tlsutil"
 )
 
+// leastQuota is less than the objects of kubeadm init need, in bytes.
+const leastQuota = 1 << 20
+
 func etcdFlags(c *component) {
 	c.oneOf("auto-compaction-mode", "periodic", "revision")
 	c.oneOf("tls-min-version", "TLS1.2", "TLS1.3")
@@ -36,6 +39,10 @@ func etcdFlags(c *component) {
 		if flag := "experimental-watch-progress-notify-interval"; c.has(flag) {
 			c.refuse(flag, "etcd does not start with it beside its successor, which kubeadm sets", "write watch-progress-notify-interval")
 		}
+	}
+	if quota := c.number("quota-backend-bytes", 0); quota > 0 && quota < leastQuota {
+		c.refuse("quota-backend-bytes", "an empty cluster is larger than this quota, so etcd would refuse every write",
+			"write the number of bytes, such as 8589934592 for 8 GiB")
 	}
 	if dir := c.value("wal-dir"); dir != "" {
 		if _, ok := c.volumeOf(dir); !ok {

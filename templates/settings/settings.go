@@ -63,6 +63,21 @@ func CheckStrictly(c *inventory.Cluster) []inventory.Issue {
 func (k *checker) rawFields() {
 	k.forAllNodes(k.containerd, k.kubeletFiles, k.rawText)
 	k.nodeAddresses()
+	k.serviceProxy()
+}
+
+// serviceProxy finds a cluster in which nothing would route Services.
+func (k *checker) serviceProxy() {
+	proxy, _ := k.cluster.Spec.Kubeadm.ClusterConfiguration["proxy"].(map[string]any)
+	if proxy["disabled"] != true || k.cluster.Spec.Network.CNI.Plugin != inventory.CNIFlannel || k.cluster.IsAdopted() {
+		return
+	}
+	report := k.strictAt
+	if len(k.cluster.Spec.Addons) > 0 { // one of them may be a proxy
+		report = k.warnAt
+	}
+	report(clusterField+".proxy.disabled", "flannel does not replace kube-proxy, so no Service works unless an addon does",
+		"remove it, or choose a pod network that replaces kube-proxy")
 }
 
 // forAllNodes runs checks with the common settings, and with those of each group or host that has its own.

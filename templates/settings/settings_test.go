@@ -44,12 +44,10 @@ func TestWarnings(t *testing.T) {
 	for s, want := range map[setup]string{
 		{proxy: "mode: ipvs"}:                                              ":20:36: warning: spec.kubeadm.kubeProxyConfiguration.mode: kube-proxy's ipvs mode is deprecated",
 		{api: "v=2 audit-log-path=/var/log/audit.log"}:                     ":17:9: warning: spec.kubeadm.clusterConfiguration.apiServer.extraArgs[1]: the audit log",
-		{api: "enable-admission-plugins=EventRateLimit"}:                   "add NodeRestriction",
+		{api: "enable-admission-plugins=EventRateLimit disable-admission-plugins=NodeRestriction"}:                   "add NodeRestriction",
 		{api: "enable-admission-plugins=NodeRestriction,AlwaysPullImages"}: "bundle's images",
 		{api: "encryption-provider-config=/etc/kubernetes/pki/own.yaml"}:   "backups",
-		{api: "kubelet-certificate-authority=/etc/kubernetes/pki/ca.crt"}:  "serverTLSBootstrap",
 		{api: "feature-gates=AddedByAPatch=true"}:                          "no feature gate",
-		{volumes: ownVolume + ", extraArgs: []"}:                           "encryption at rest",
 		{scheduler: "leader-elect=false"}:                                  "at the same time",
 	} {
 		refused, warnings := Check(s.parse(t, "v1.36.99"))
@@ -190,4 +188,10 @@ func TestProtectKernelDefaultsBringsItsSysctls(t *testing.T) {
 			t.Errorf("protectKernelDefaults %t: sysctls set: %t, error %v", on, set, err)
 		}
 	}
+}
+
+func TestSettingsThatLeaveNoWorkingCluster(t *testing.T) {
+	refused, _ := Check(setup{etcd: "quota-backend-bytes=8"}.parse(t, ""))
+	wantOne(t, "a quota in GiB", refused, "number of bytes")
+	wantOne(t, "no proxy", CheckStrictly(setup{cluster: "proxy: {disabled: true}"}.parse(t, "")), "no Service works")
 }

@@ -19,3 +19,15 @@ const (
 	// EtcdProbeInterval is the pause between a balancer's questions about that.
 	EtcdProbeInterval = 250 * time.Millisecond
 )
+
+// How soon a dead node is given up, where our balancers cut the connections to a dead API server.
+const (
+	// NodeGrace outlasts a kubelet's 10 s between two renewals, one request that hangs for its limit of 10 s,
+	// and an election of etcd.
+	NodeGrace = 28 * time.Second
+	// NodeMonitorPeriod adds to NodeGrace twice: until a renewal is seen, and until its age is.
+	NodeMonitorPeriod = 2 * time.Second
+	// UnreachableToleration is how long pods then stay. A Node that is only not ready keeps them for Kubernetes' 300 s.
+	UnreachableToleration     = 60 * time.Second
+	FastUnreachableToleration = 20 * time.Second
+)

@@ -21,9 +21,10 @@ func safeguards(t *testing.T) {
 			d.spec()["kubeadm"] = kubeadm
 		})
 	}
-	emptied := withFlags(nil)
-	wantPrinted(t, ha(t, "upgrade", "--plan", emptied), exitcode.Invalid, "apiServer.extraArgs is empty", "never gets ready (cp-1, cp-2, cp-3)")
-	wantPrinted(t, ha(t, "plan", emptied), exitcode.Invalid, "encryption at rest, the audit log, admission control")
+	wantPrinted(t, ha(t, "upgrade", "--plan", withFlags(nil)), 0) // an empty section removes nothing
+	off := withFlags([]any{map[string]any{"name": "encryption-provider-config", "value": ""}})
+	wantPrinted(t, ha(t, "upgrade", "--plan", off), exitcode.Invalid, "never gets ready (cp-1, cp-2, cp-3)")
+	wantPrinted(t, ha(t, "plan", off), exitcode.Invalid, "encryption at rest")
 
 	// A copy of the encryption file may replace it, but not if one master's has another key.
 	const own = templates.APIServerDir + "/own.yaml"

@@ -334,6 +334,7 @@ func coreSuite() []part {
 		{"audit", audited},
 		{"a Helm release", oneRelease},
 		{"an empty section", safeguards},
+		{"the defaults of a new cluster", defaultsAtWork},
 		{"a worker that is not listed", unlistedWorker},
 		{"etcd members", etcdMembers},
 		{"fault 10: two data directories are emptied", emptied},

@@ -114,6 +114,9 @@ func judge(c *inventory.Cluster, given, is corev1.Pod) ([]Finding, error) {
 	section, own := strings.Join(Sections[given.Name], "."), c.Spec.Kubeadm
 	is = *is.DeepCopy()
 	delete(is.Annotations, state.EmulatesAnnotation)
+	if !c.IsAdopted() {
+		given, is = withKubeadmRequests(given), withKubeadmRequests(is)
+	}
 	variables := takeVariables(&is, given)
 	e, err := Compare(given, is)
 	if err != nil {
@@ -138,6 +141,15 @@ func judge(c *inventory.Cluster, given, is corev1.Pod) ([]Finding, error) {
 		return slices.ContainsFunc(listed, func(item any) bool { return Object(item)["name"] == v.Name })
 	})
 	return e.finding(given.Name, variables), nil
+}
+
+// withKubeadmRequests hides our requests. A master's patches may be newer than its manifests, or for another size.
+func withKubeadmRequests(pod corev1.Pod) corev1.Pod {
+	pod = *pod.DeepCopy()
+	if c := &pod.Spec.Containers[0]; kubeadm.HasOurRequests(*c) {
+		c.Resources.Requests = kubeadm.KubeadmRequests(c.Name)
+	}
+	return pod
 }
 
 // takeVariables moves out of is the variables that given lacks. It returns them without their values.

@@ -31,7 +31,7 @@ spec:
 	if err != nil {
 		t.Fatal(err)
 	}
-	return c
+	return c.WithDefaults(inventory.Defaults{}) // with them, an empty section removes nothing
 }
 
 // args writes NAME=VALUE pairs as an apiServer section.

@@ -45,12 +45,13 @@ func (h Host) NodeFiles(in NodeInputs) ([]templates.File, error) {
 
 // Node is a node with these files. kubeadm starts the kubelet of one that is not in service yet.
 func (h Host) Node(files []host.File, inService bool) Set {
-	kubelet := Unit{Name: "kubelet", Reads: []string{templates.ProxyPath, logindDelay}, Reload: "restart"}
+	kubelet := Unit{Name: "kubelet", Reads: []string{templates.ProxyPath, logindDelay, templates.KubeletLimitsPath}, Reload: "restart"}
 	if !inService {
 		kubelet.MayRest, kubelet.Reload = true, "try-restart"
 	}
+	runtimeFiles := []string{templates.ContainerdConfigPath, templates.ProxyPath, templates.OpenFilesPath}
 	s := Set{Name: "configure", Files: files, Units: []Unit{
-		{Name: "containerd", Reads: []string{templates.ContainerdConfigPath, templates.ProxyPath}, Reload: "restart", Planned: phase.ChangeRestart},
+		{Name: "containerd", Reads: runtimeFiles, Reload: "restart", Planned: phase.ChangeRestart},
 		kubelet,
 	}}
 	if s.Has(TunnelFilterUnit) {
@@ -192,4 +193,6 @@ func (h Host) joinedFiles(record string) map[string]string {
 
 // dispensable matches the items without which a host still boots into the cluster. An earlier release or
 // inventory may not have had them.
-var dispensable = regexp.MustCompile(`^(kubeadm|ctr|iptables)$|hainstall-tunnel|/(crictl\.yaml$|certs\.d/|NetworkManager/|udev/|needrestart/|logind\.conf\.d/|networkd\.conf\.d/|ha-install/)|/ha-install-proxy$|\.service\.d/.*ha-install`)
+var dispensable = regexp.MustCompile(`^(kubeadm|ctr|iptables)$|hainstall-tunnel|/ha-install-proxy$|/limits\.sh$|` +
+	`\.(service|slice)\.d/.*ha-install|` +
+	`/(crictl\.yaml$|certs\.d/|NetworkManager/|udev/|needrestart/|logind\.conf\.d/|networkd\.conf\.d/|ha-install/)`)

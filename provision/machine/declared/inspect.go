@@ -77,7 +77,7 @@ func InspectAll(ctx context.Context, r host.Reader, c *inventory.Cluster, ih inv
 }
 
 func identify(ctx context.Context, r host.Reader, h Host) (_ Host, found Found, _ error) {
-	signs := append([]string{layout.AdoptedFile, layout.SettingsFile}, LinkSigns...)
+	signs := slices.Concat([]string{layout.AdoptedFile, layout.SettingsFile}, LinkSigns, templates.PathsOfDefaults())
 	if h.Cluster.IsAdopted() {
 		signs = append(signs, layout.MarkerFile, kubehost.KubeletConf)
 	}
@@ -86,6 +86,9 @@ func identify(ctx context.Context, r host.Reader, h Host) (_ Host, found Found, 
 		content, failed := system.ReadOptional(ctx, r, name)
 		err = cmp.Or(err, failed)
 		return content
+	}
+	if !h.Cluster.KnowsDefaults() {
+		h.Cluster = h.Cluster.WithDefaults(defaultsIn(seen))
 	}
 	h.Release, h.Adopted = distribution.Identify(read(osRelease)), setUpByItsOwner(h.Cluster, seen)
 	found = Found{links: LinksIn(seen), record: Record(seen)}
@@ -97,6 +100,17 @@ func identify(ctx context.Context, r host.Reader, h Host) (_ Host, found Found, 
 		found.link, _ = system.InterfaceOf(ctx, r, h.IP().String()) // another check reports a changed address
 	}
 	return h, found, err
+}
+
+// defaultsIn returns the defaults of which a host has any file. It serves a report, which asks all hosts at once, and
+// must not wait for a master to tell the cluster's.
+func defaultsIn(seen map[string]host.FileInfo) (d inventory.Defaults) {
+	for _, name := range inventory.AllDefaults() {
+		if slices.ContainsFunc(templates.PathsOfDefault(name), func(path string) bool { return seen[path].Sum != "" }) {
+			d = d.With(name)
+		}
+	}
+	return d
 }
 
 // setUpByItsOwner reports whether a host is adopted, or awaits that: it has joined, but ha-install has never claimed it.

@@ -47,6 +47,7 @@ var (
 		state.RebootRecord.Path, applied.File, state.MaintenanceRecord.Path, state.ShutdownRecord.Path,
 		state.StartRecord.Path, state.AddressRecord.Path,
 		kubehost.AdminConf, layout.APIServerManifest, controllerManagerManifest, templates.EncryptionConfigPath, keyring.PublicPath,
+		layout.SettingsFile, kubehost.InitConfig,
 	}, balancerFiles...)
 	flannelFile, ciliumFile = netplugin.Flannel{}.Traits().ConfigFile, netplugin.Cilium{}.Traits().ConfigFile
 )

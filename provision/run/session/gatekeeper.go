@@ -55,6 +55,9 @@ func (s *Session) Readmit(ctx context.Context) error {
 		return err
 	}
 	a.hosts = reading.Hosts
+	if defaults, found := reading.Defaults(a.whole.Cluster); found {
+		a.whole.Cluster.AddDefaults(defaults)
+	}
 	a.Admission = gatekeeper.Admit(a.verb, gatekeeper.Find(a.whole.Cluster, reading, a.without...))
 	if reading.LockedOut {
 		a.Warnings = append(a.Warnings, gatekeeper.LockedOutText+"; ha-install status INVENTORY prints the command that restores it")

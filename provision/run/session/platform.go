@@ -3,6 +3,8 @@ package session
 import (
 	"bytes"
 	"context"
+	"strconv"
+	"strings"
 
 	"github.com/ha-install/ha-install/provision/base/shell"
 	"github.com/ha-install/ha-install/provision/software/distribution"
@@ -11,6 +13,7 @@ import (
 // Platform is what decides which software a host gets.
 type Platform struct {
 	Machine string // uname -m
+	Memory  int64  // in bytes; 0 if the host does not tell
 	distribution.Release
 }
 
@@ -25,8 +28,10 @@ func (s *Session) Platform(ctx context.Context, name string) (Platform, error) {
 	if err != nil {
 		return Platform{}, err
 	}
-	machine, release, _ := bytes.Cut(out, []byte("\n"))
-	p := Platform{string(machine), distribution.Identify(release)}
+	first, release, _ := bytes.Cut(out, []byte("\n"))
+	machine, memory, _ := strings.Cut(string(first), " ")
+	kibibytes, _ := strconv.ParseInt(memory, 10, 64) // preflight reports a host without it
+	p := Platform{Machine: machine, Memory: kibibytes << 10, Release: distribution.Identify(release)}
 	s.platforms.Store(name, p)
 	return p, nil
 }

@@ -132,6 +132,7 @@ func (w Workflow) Plan(ctx context.Context, s *Session, tell func(string)) (Plan
 // open says first if the inventory was superseded, since that may explain whatever follows.
 func (w Workflow) open(ctx context.Context, s *Session, tell func(string)) (job Job, err error) {
 	s.beginRepair(w.CanSpare)
+	s.beginDefaults()
 	var last *applied.Record
 	var reading sync.WaitGroup
 	given := s.Only(func(inventory.Host) bool { return true })

@@ -33,7 +33,11 @@ func uploadDocuments(ctx context.Context, k *node.Kit, ih inventory.Host, config
 	if err != nil {
 		return err
 	}
-	patches, err := kubeadm.PatchFiles(k.Cluster)
+	platform, err := k.Platform(ctx, ih.Name)
+	if err != nil {
+		return err
+	}
+	patches, err := kubeadm.PatchFiles(k.Cluster, platform.Memory)
 	if err == nil {
 		named := hostfiles.FromTemplates(append(patches, templates.KubeletDropIn(ih)...))
 		_, err = host.UploadAll(ctx, k.On(ih.Name), append(named, host.File{Path: config, Mode: 0o600, Content: documents}))

@@ -176,7 +176,7 @@ func explainConfigure(ctx context.Context, k *Kit, ih inventory.Host, is declare
 		explained = append(explained, phase.Change{Kind: phase.ChangeReload, Name: "systemd, kernel modules, sysctl"})
 	}
 	explained = append(explained, declared.ExplainLinkSettings(changed)...)
-	if slices.Contains(changed, templates.ProxyPath) && k.Facts[ih.Name].Node {
+	if (slices.Contains(changed, templates.ProxyPath) || slices.Contains(changed, templates.KubeletLimitsPath)) && k.Facts[ih.Name].Node {
 		explained = append(explained, phase.Change{Kind: phase.ChangeRestart, Name: "kubelet"})
 	}
 	return append(explained, is.ExplainUnits()...), err

@@ -4,6 +4,7 @@ import (
 	"context"
 	"crypto/x509"
 	"fmt"
+	"net/netip"
 	"slices"
 	"strings"
 	"time"
@@ -13,6 +14,7 @@ import (
 	"github.com/ha-install/ha-install/inventory"
 	"github.com/ha-install/ha-install/provision/base/phase"
 	"github.com/ha-install/ha-install/provision/machine/certs"
+	"github.com/ha-install/ha-install/provision/machine/kubeletflags"
 	"github.com/ha-install/ha-install/provision/machine/system"
 	"github.com/ha-install/ha-install/provision/remote/host"
 )
@@ -49,6 +51,15 @@ func NotAdopted(k *Kit) []inventory.Host {
 	return slices.DeleteFunc(k.Cluster.Nodes(), func(ih inventory.Host) bool { return k.Facts[ih.Name].Adopted })
 }
 
+// ServingAddresses returns those that a node's certificate must have. The API servers call the Node's first address.
+func ServingAddresses(ih inventory.Host) []netip.Addr {
+	all, first := ih.IPs(), kubeletflags.NodeAddress(ih)
+	if first.IsValid() && !first.IsUnspecified() && !slices.Contains(all, first) {
+		all = append(all, first)
+	}
+	return all
+}
+
 func sign(k *Kit, ih inventory.Host, rule ServingCertRule) phase.Phase {
 	var old *x509.Certificate
 	change := phase.Change{Kind: phase.ChangeCertificate, Name: certs.KubeletServer, Text: "signed with the cluster's CA", Withheld: phase.WithheldGenerated}
@@ -59,7 +70,7 @@ func sign(k *Kit, ih inventory.Host, rule ServingCertRule) phase.Phase {
 	return phase.Phase{
 		Name: "serving-certificate", Host: ih.Name, Done: done,
 		Do: func(ctx context.Context) error {
-			signed, err := k.Secrets.CA.NodeCertificate(time.Now(), ih.Name, ih.IPs(), old.PublicKey, ServingCertLifetime)
+			signed, err := k.Secrets.CA.NodeCertificate(time.Now(), ih.Name, ServingAddresses(ih), old.PublicKey, ServingCertLifetime)
 			if err == nil {
 				_, err = k.On(ih.Name).Upload(ctx, host.File{Path: certs.KubeletServer, Mode: 0o644, Content: signed})
 			}

@@ -2,6 +2,7 @@ package node
 
 import (
 	"context"
+	"slices"
 
 	"github.com/ha-install/ha-install/inventory"
 	"github.com/ha-install/ha-install/provision/base/phase"
@@ -46,7 +47,7 @@ func Reset(k *Kit, ih inventory.Host) phase.Phase {
 				return err
 			}
 			// The next cluster may give the host another name, and other links.
-			remove := append([]string{"rm", "-f", templates.NodeNamePath}, LinkSettingPaths()...)
+			remove := slices.Concat([]string{"rm", "-f", templates.NodeNamePath}, LinkSettingPaths(), templates.PathsOfDefaults())
 			if err := system.RunAll(ctx, h, remove, []string{"rm", "-rf", templates.KubeletDropInRoot}, []string{"systemctl", "daemon-reload"}); err != nil {
 				return err
 			}

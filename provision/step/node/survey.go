@@ -25,6 +25,9 @@ func (k *Kit) FindStartingPoint(ctx context.Context) error {
 	if err := requireSameVersion(k.Cluster, k.Facts, k.Admission().Found); err != nil {
 		return err
 	}
+	if err := k.chooseDefaults(ctx); err != nil {
+		return err
+	}
 	return checkInitSettingsUnchanged(ctx, k)
 }
 

@@ -81,6 +81,7 @@ func joinOnly(k *node.Kit, lacks timers.Lacks) phase.List {
 		Append(k.InParallel(joining, controlplane.Prepare)).
 		Append(k.InSequence(joining, controlplane.Join)).
 		Step(balancer.ReadmitAll(k.Session)).
+		Append(node.ServingCertStage(k, joining, node.ServingCertRule{SelfSigned: true})).
 		Append(k.InParallel(joining, node.Labels)).
 		Append(k.InParallel(joining, node.MarkEstablished)). // last: until then, the same command resumes
 		Step(phase.Phase{Name: "verify", Gate: []phase.Check{gate.AllMastersVote(k.Session)}}).

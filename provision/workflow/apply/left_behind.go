@@ -123,7 +123,7 @@ func servingOfCurrentCA(ctx context.Context, ca *pki.CASet, ih inventory.Host, h
 		if !strings.HasPrefix(chain[0].Subject.CommonName, "system:node:") { // self-signed, or the user's own
 			continue
 		}
-		signed, err := ca.NodeCertificate(time.Now(), ih.Name, ih.IPs(), chain[0].PublicKey, node.ServingCertLifetime)
+		signed, err := ca.NodeCertificate(time.Now(), ih.Name, node.ServingAddresses(ih), chain[0].PublicKey, node.ServingCertLifetime)
 		if err != nil {
 			return nil, err
 		}

@@ -95,6 +95,8 @@ func (in install) stages() phase.List {
 		AppendWhen(hardens, controlplane.HardenAllEtcd(k, masters)).
 		AppendNonEmpty(k.InParallel(where(k, c.Workers(), needsNode), node.Repair)). // kubelets register through the balancers
 		Append(k.InParallel(c.Workers(), node.JoinWorker)).
+		// Every kubelet has started. Until this step, the API servers give no logs of a new one's pods.
+		Append(node.ServingCertStage(k, node.NotAdopted(k), node.ServingCertRule{SelfSigned: true})).
 		Append(labels(k, in.workloads)...).
 		AppendNonEmpty(repairNetwork(k)).
 		Append(podnetwork.AwaitPlugin(k.Session)...).
@@ -102,7 +104,6 @@ func (in install) stages() phase.List {
 		Step(node.DeleteLeftoverTokens(k.Session)).
 		Step(verifyAndReportUnlisted(k)).
 		Append(node.CloseFirewalls(k)...).
-		Append(node.ServingCertStage(k, node.NotAdopted(k), node.ServingCertRule{SelfSigned: true})). // every kubelet has started
 		Append(in.hooks.BeforePods...).
 		AppendNonEmpty(phase.Chain(podnetwork.PinIPv6(k.Session)...)).
 		Step(dns.Begin(k.Session)). // after verify: every node has its pod network

@@ -89,6 +89,7 @@ func prepareNewHostsRestore(ctx context.Context, s *session.Session, o Options) 
 	if err := r.readOldCluster(ctx, keys.Encryption); err != nil {
 		return nil, err
 	}
+	s.Cluster.AddDefaults(inventory.DefaultsIn(r.oldCluster.settings)) // its workloads may not bear newer ones
 	if r.atQuota, err = SnapshotFillsQuota(s.Cluster, r.Source); err != nil {
 		return nil, err
 	}

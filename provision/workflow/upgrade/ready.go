@@ -39,6 +39,7 @@ func (u *clusterUpgrade) ready() phase.Phase {
 		u.sameOverlay(),
 		balancer.PreparedForFailover(u.Session),
 		u.balancersRun(),
+		u.newDefaults.Report(),
 		u.configAgrees(),
 		u.componentsAgree(),
 		u.mastersAgree(),

@@ -33,7 +33,7 @@ func (r *route) begin(ctx context.Context) (err error) {
 	}
 	r.steps = append(r.steps, r.target.unread())
 	for i, step := range r.steps {
-		step.onward, step.Facts = r.steps[i+1:], r.target.Facts
+		step.onward, step.Facts, step.newDefaults = r.steps[i+1:], r.target.Facts, r.target.newDefaults
 	}
 	for _, step := range r.steps[:len(r.steps)-1] {
 		if err := step.takeEtcdStepAlong(ctx); err != nil {

@@ -6,6 +6,7 @@ import (
 
 	"github.com/ha-install/ha-install/inventory"
 	"github.com/ha-install/ha-install/provision/base/phase"
+	"github.com/ha-install/ha-install/provision/check/defaults"
 	"github.com/ha-install/ha-install/provision/check/drift"
 	"github.com/ha-install/ha-install/provision/kube"
 	"github.com/ha-install/ha-install/provision/run/session"
@@ -76,6 +77,9 @@ type clusterUpgrade struct {
 	edits    hostCache[[]drift.Finding]
 
 	dns podnetwork.DNSRollout
+
+	givesDefaults bool              // only the verb does, before its first step
+	newDefaults   defaults.Verdicts // of those that the cluster lacked
 }
 
 func newUpgrade(ctx context.Context, s *session.Session, o Options) (*clusterUpgrade, error) {

@@ -13,6 +13,7 @@ import (
 	"github.com/ha-install/ha-install/inventory"
 	"github.com/ha-install/ha-install/provision/base/failure"
 	"github.com/ha-install/ha-install/provision/base/phase"
+	"github.com/ha-install/ha-install/provision/check/defaults"
 	"github.com/ha-install/ha-install/provision/check/gate"
 	"github.com/ha-install/ha-install/provision/check/safeguard"
 	"github.com/ha-install/ha-install/provision/etcd"
@@ -57,6 +58,11 @@ func (u *clusterUpgrade) read(ctx context.Context) (err error) {
 	}
 	if err := safeguard.BeforeUpgrade(ctx, u.Session); err != nil {
 		return err
+	}
+	if u.givesDefaults {
+		if u.newDefaults, err = defaults.Give(ctx, u.Session); err != nil {
+			return err
+		}
 	}
 	if u.nodes, err = u.inspectNodes(ctx); err != nil {
 		return err

@@ -24,6 +24,7 @@ func Workflow(o Options) session.Workflow {
 		if err != nil {
 			return session.Job{}, err
 		}
+		u.givesDefaults = o.Step == Whole || o.Step == Finalize // the other steps write no settings
 		if o.Step == Whole {
 			r := &route{target: u}
 			return session.Job{Begin: r.begin, Stages: r.firstStages, Then: r.runLaterSteps, Preview: r.previewLaterSteps, Inputs: r.planInputs}, nil

@@ -34,8 +34,17 @@ apiServer:
     value: 5s
   - name: shutdown-watch-termination-grace-period
     value: 4s
+  - name: kubelet-certificate-authority
+    value: /etc/kubernetes/pki/ca.crt
+  - name: enable-admission-plugins
+    value: NodeRestriction,DenyServiceExternalIPs
+  - name: default-unreachable-toleration-seconds
+    value: "20"
   - name: etcd-readycheck-timeout
     value: 500ms
+  extraEnvs:
+  - name: HA_INSTALL_DEFAULTS
+    value: dead-nodes,evictions,external-ips,kubelet-tls,merging,resources,units
   extraVolumes:
   - hostPath: /etc/kubernetes/apiserver
     mountPath: /etc/kubernetes/apiserver
@@ -54,6 +63,10 @@ controllerManager:
   extraArgs:
   - name: profiling
     value: "false"
+  - name: node-monitor-grace-period
+    value: 28s
+  - name: node-monitor-period
+    value: 2s
   - name: leader-elect-lease-duration
     value: 6s
   - name: leader-elect-renew-deadline

@@ -60,10 +60,19 @@ apiServer:
     value: 5s
   - name: shutdown-watch-termination-grace-period
     value: 4s
+  - name: kubelet-certificate-authority
+    value: /etc/kubernetes/pki/ca.crt
+  - name: enable-admission-plugins
+    value: NodeRestriction,DenyServiceExternalIPs
+  - name: default-unreachable-toleration-seconds
+    value: "60"
   - name: goaway-chance
     value: "0"
   - name: v
     value: "2"
+  extraEnvs:
+  - name: HA_INSTALL_DEFAULTS
+    value: dead-nodes,evictions,external-ips,kubelet-tls,merging,resources,units
   extraVolumes:
   - hostPath: /etc/kubernetes/apiserver
     mountPath: /etc/kubernetes/apiserver
@@ -82,6 +91,10 @@ controllerManager:
   extraArgs:
   - name: profiling
     value: "false"
+  - name: node-monitor-grace-period
+    value: 28s
+  - name: node-monitor-period
+    value: 2s
 etcd:
   local:
     dataDir: /var/lib/etcd

@@ -2,10 +2,14 @@ package fidelity
 
 import (
 	"context"
+	"fmt"
+	"regexp"
 	"slices"
 	"strings"
 
 	"github.com/ha-install/ha-install/inventory"
+	"github.com/ha-install/ha-install/provision/base/shell"
+	_ "github.com/ha-install/ha-install/provision/check/defaults" // for its script
 	"github.com/ha-install/ha-install/provision/check/preflight"
 	"github.com/ha-install/ha-install/provision/remote/host"
 )
@@ -57,5 +61,17 @@ func Facts() []Claim {
 			missing = append(missing, "the latency of its disk")
 		}
 		return strings.Join(missing, " ")
-	}, ""}}
+	}, ""}, nodeLoad()}
 }
+
+func nodeLoad() Claim {
+	return Claim{"a host tells its limits and its load in eight numbers", []string{"sh ... ha-install-load"}, func(ctx context.Context, s *Scene) string {
+		out, err := s.Host.Query(ctx, "sh", "-c", shell.Text("defaults/load.sh"), "ha-install-load")
+		if err != nil || !eightNumbers.Match(out) {
+			return fmt.Sprintf("%q, %v", out, err)
+		}
+		return ""
+	}, ""}
+}
+
+var eightNumbers = regexp.MustCompile(`^([1-9]\d* ){5}\d+ \d+ \d+\n$`)

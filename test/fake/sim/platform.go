@@ -23,7 +23,15 @@ func (h *Host) osRelease() string {
 
 // Platform answers session/platform.sh.
 func (h *Host) Platform([]string) ([]byte, error) {
-	return fmt.Appendf(nil, "%s\n%s\n", h.machine(), h.osRelease()), nil
+	return fmt.Appendf(nil, "%s 8000000\n%s\n", h.machine(), h.osRelease()), nil
+}
+
+// NodeLoad answers defaults/load.sh as an idle host does, unless a test has written another answer to /proc/load.
+func (h *Host) NodeLoad([]string) ([]byte, error) {
+	if own, ok := h.Files["/proc/load"]; ok {
+		return own.Content, nil
+	}
+	return []byte("7812 582 90 15000 5859 40 75 90\n"), nil
 }
 
 // matching lists the files that match a pattern and hold text, a line each.

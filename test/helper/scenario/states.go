@@ -55,6 +55,13 @@ func stateOnce(t *testing.T, variant string, inventories []*inventory.Cluster, b
 	return made.state
 }
 
+// StateWithoutDefaults is InstalledState for a cluster that 6f389c4d has made.
+func StateWithoutDefaults(t *testing.T, have, c *inventory.Cluster) *sim.State {
+	t.Helper()
+	dirs := BaseDirs(t)
+	return BuildState(t, c, func(t *testing.T, w *sim.World) { MustApply(t, w, have.WithDefaults(inventory.Defaults{}), dirs[0]) })
+}
+
 type cachedState struct {
 	sync.Once
 	state *sim.State

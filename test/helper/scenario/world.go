@@ -95,6 +95,7 @@ func teachPackages(w *sim.World) {
 // teachHosts registers the scripts that ask what a host is, and what it had before.
 func teachHosts(w *sim.World) {
 	w.Script("session/platform.sh", (*sim.Host).Platform)
+	w.Script("defaults/load.sh", (*sim.Host).NodeLoad)
 	w.Script("hostfiles/ours.sh", (*sim.Host).Ours)
 	w.Script("netplugin/flannel_detach.sh", (*sim.Host).DetachPods)
 	w.Script("netplugin/flannel_remove.sh", (*sim.Host).RemoveFlannel)

@@ -36,10 +36,23 @@ func wantRefusal(t *testing.T, about string, changed int, err error, text string
 	}
 }
 
-func TestAnEmptySectionChangesNothingOnARunningCluster(t *testing.T) {
+func TestAnEmptySectionKeepsTheSafeguardsOfANewCluster(t *testing.T) {
 	t.Parallel()
 	c, dirs := clusters.Prod(), scenario.BaseDirs(t)
 	start := scenario.InstalledState(t, c, c)
+	fakeclock.Run(t, func(t *testing.T) {
+		w := start.World(t, c)
+		tally, err := scenario.UpgradeAll(t.Context(), w, emptied(c), dirs[0], nil)
+		if n := encrypting(w, c); err != nil || tally.Changed > 0 || n != 3 {
+			t.Errorf("%d changes, %d masters encrypt, error %v", tally.Changed, n, err)
+		}
+	})
+}
+
+func TestAnEmptySectionChangesNothingOnARunningCluster(t *testing.T) {
+	t.Parallel()
+	c, dirs := clusters.Prod(), scenario.BaseDirs(t)
+	start := scenario.StateWithoutDefaults(t, c, c)
 	fakeclock.Run(t, func(t *testing.T) {
 		w := start.World(t, c)
 		tally, err := scenario.UpgradeAll(t.Context(), w, emptied(c), dirs[0], nil)
@@ -65,7 +78,7 @@ func TestAClusterThatWasMadeWithEmptySectionsKeepsWorking(t *testing.T) {
 	made, dirs := emptied(clusters.Prod()), scenario.BaseDirs(t)
 	made.Spec.Containerd = map[string]any{"plugins": nil}
 	five := scenario.FiveMasters(made)
-	start := scenario.InstalledState(t, made, five)
+	start := scenario.StateWithoutDefaults(t, made, five)
 	fakeclock.Run(t, func(t *testing.T) {
 		w := start.World(t, five)
 		if tally, err := scenario.UpgradeAll(t.Context(), w, made, dirs[0], nil); err != nil || tally.Changed > 0 {
