@@ -99,6 +99,7 @@ var changes = map[string]string{
 
 	"Spec.certificates": changeApply,
 	"Spec.etcd":         changeApply,
+	"Spec.alerts":       changeApply,
 
 	"Backup.schedule":   changeBackup + " With off, apply removes the timers, and keeps the backups.",
 	"Backup.keep":       changeBackup,

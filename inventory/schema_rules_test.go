@@ -42,6 +42,8 @@ var rules = map[string]object{
 	"LoadBalancer.interface":       {"maxLength": 15},
 	"LoadBalancer.virtualRouterID": {"minimum": 1, "maximum": 255, "default": DefaultVirtualRouterID},
 	"Frontend.name":                {"pattern": patternLabel},
+	"Receiver.name":                {"pattern": patternLabel},
+	"Alerts.metricsPort":           portRule,
 	"Frontend.port":                portRule,
 	"Frontend.targetPort":          portRule,
 	"CNI.port":                     {"minimum": 1, "maximum": 65535, "default": DefaultOverlayPort},

@@ -78,6 +78,8 @@ type Spec struct {
 	Preflight Preflight `json:"preflight,omitempty"`
 	// When etcd is backed up, who can read the keys in a backup, and where copies go.
 	Backup Backup `json:"backup,omitempty"`
+	// Whom the masters tell when a host, etcd or a backup fails.
+	Alerts Alerts `json:"alerts,omitzero"`
 	// Settings that are merged, key by key, over the generated configuration of kubeadm.
 	Kubeadm Kubeadm `json:"kubeadm,omitempty"`
 	// Marks a cluster that kubeadm made. ha-install adopt --from writes this section. Default: the cluster

@@ -50,6 +50,7 @@ func validate(s *strictyaml.Source, c *Cluster) {
 	v.copies()
 	v.escapedCharacters()
 	v.backup()
+	v.alerts()
 	v.raw()
 	v.adoption()
 }

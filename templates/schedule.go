@@ -105,7 +105,7 @@ func BackupFiles(c *inventory.Cluster, ih inventory.Host, keys []CopyKeys) ([]Fi
 		File{Path: BackupConfigPath, Mode: 0o600, Content: append(document, '\n')},
 		File{Path: systemdDir + BackupService, Mode: 0o644, Content: fmt.Appendf(nil, backupService, BackupProgram, BackupConfigPath)},
 		File{Path: systemdDir + BackupTimer, Mode: 0o644, Content: timerUnit("Looks whether a backup of etcd is due", config.Tick())})
-	if config.Log {
+	if NeedsLogService(c) {
 		files = append(files, logUnit())
 	}
 	return append(files, receiveUnits(ih)...), nil

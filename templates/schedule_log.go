@@ -8,7 +8,7 @@ import (
 	"github.com/ha-install/ha-install/inventory"
 )
 
-// The unit that records the log of changes on a master, and the file in which it reports.
+// The unit that records the log of changes on a master, and the file in which the recorder reports. The watcher runs in it too.
 const (
 	LogService   = "hainstall-log.service"
 	LogUnit      = systemdDir + LogService

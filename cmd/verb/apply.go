@@ -79,7 +79,7 @@ Without a terminal it does not ask. --plan FILE runs a plan saved by
 		}
 		if flags.Output == "text" {
 			fmt.Fprintf(c.OutOrStdout(), "\nkubeconfig:  ha-install kubeconfig %s\nstatus:      ha-install status %[1]s\n", cli.Path(args[0]))
-			fmt.Fprint(c.OutOrStdout(), productionLacks(cluster))
+			fmt.Fprint(c.OutOrStdout(), productionLacks(cluster), alertsLack(cluster))
 		}
 		return nil
 	}

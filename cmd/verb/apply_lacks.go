@@ -33,3 +33,11 @@ func productionLacks(c *inventory.Cluster) string {
 	}
 	return "\nproduction still lacks: " + strings.Join(lacks, ", ") + "\nwrite this into spec.backup in the inventory, and apply again:\n" + lines
 }
+
+// alertsLack is one line for a cluster whose masters tell nobody, and otherwise "".
+func alertsLack(c *inventory.Cluster) string {
+	if c.Spec.Alerts.NeedsWatcher() {
+		return ""
+	}
+	return "\nnobody is told when a host fails; to name a receiver, see: ha-install explain spec.alerts\n"
+}

@@ -80,3 +80,14 @@ func TestStatusWarnsWithoutAnyBackup(t *testing.T) {
 		}
 	}
 }
+
+func TestApplySaysInOneLineThatNobodyIsTold(t *testing.T) {
+	c := withBackup(t, "")
+	if said := strings.TrimSpace(alertsLack(c)); !strings.Contains(said, "spec.alerts") || strings.Contains(said, "\n") {
+		t.Errorf("without alerts: %q", said)
+	}
+	c.Spec.Alerts.Heartbeat = &inventory.Heartbeat{URLFile: "url"}
+	if said := alertsLack(c); said != "" {
+		t.Errorf("with a heartbeat: %q", said)
+	}
+}

@@ -144,7 +144,7 @@ before and after every change.`,
 	addTask(root, "Maintain", newUpgrade(), newReboot(), newMaintenance(), newShutdown(), newStart(), newCerts(), newEtcd(), newMigrate(), newRemove(), newReset())
 	addTask(root, "Protect", backupcmd.New(), newDrill())
 	addTask(root, "Repair", newReplace(), newRecover(), newRestore())
-	root.AddCommand(newVersion())
+	root.AddCommand(newVersion(), newAlerts())
 	cli.Group(root)
 	readNumbersAlike(root)
 	usage := root.UsageFunc()

@@ -106,7 +106,7 @@ func (m *Members) askOthers(ctx context.Context, t Target) (<-chan answer, int) 
 	others := make(chan answer, len(m.targets))
 	asked := 0
 	for _, via := range m.targets {
-		if via.Name == t.Name {
+		if via.Name == t.Name || via.Dial == nil {
 			continue
 		}
 		asked++

@@ -27,7 +27,8 @@ type Target struct {
 	// MetricsURL is dialled from the host itself; default: where kubeadm's
 	// manifests serve metrics.
 	MetricsURL string
-	// Dial opens a TCP connection from this host, through its own SSH connection.
+	// Dial opens a TCP connection from this host, through its own SSH connection. If it is nil, the member
+	// is asked only from the other hosts, as a master's watcher asks its peers.
 	Dial func(ctx context.Context, network, address string) (net.Conn, error)
 	// TLS returns this host's client certificate and etcd's CA. fs.ErrNotExist means that the
 	// host works but has none. The result is cached for only a minute, because certificates

@@ -74,6 +74,7 @@ func suites() map[string][]part {
 			{"the backups are there", onceProtected(backupsAreThere)},
 			{"the backups are deleted", onceProtected(backupsAreDeleted)},
 			{"a namespace is deleted", onceProtected(namespaceIsDeleted)},
+			{"the masters tell", onTheCluster(theMastersTell)},
 			{"all hosts are lost", onceProtected(allHostsAreLost)},
 		},
 		"shapes": {

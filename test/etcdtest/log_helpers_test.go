@@ -55,7 +55,7 @@ func (r *recorders) start(names ...string) {
 		turn.Config.Recipients = append(slices.Clone(turn.Config.Recipients), logIdentity.Recipient().String())
 		go func() {
 			defer close(ended)
-			turn.Record(ctx, segmentInterval, func(text string) {
+			turn.Record(ctx, segmentInterval, nil, func(text string) {
 				if r.t.Log(name + ": " + text); strings.Contains(text, "sftp://") && !r.faultyDestination {
 					r.t.Error("the destination has no fault")
 				}

@@ -14,11 +14,13 @@ import (
 
 	"github.com/ha-install/ha-install/cmd/cli"
 	"github.com/ha-install/ha-install/cmd/cli/exitcode"
+	"github.com/ha-install/ha-install/cmd/view/metrics"
 	"github.com/ha-install/ha-install/inventory"
 	"github.com/ha-install/ha-install/provision/backup"
 	"github.com/ha-install/ha-install/provision/run/session"
 	"github.com/ha-install/ha-install/provision/step/snapshot"
 	"github.com/ha-install/ha-install/provision/workflow/timers"
+	"github.com/ha-install/ha-install/templates"
 )
 
 // MomentHelp explains --at.
@@ -156,16 +158,14 @@ func (f *MomentFlag) Close() {
 	}
 }
 
-// newBackupRecord is what the recorder's unit on a master runs.
+// newBackupRecord is what the resident unit on a master runs.
 func newBackupRecord() *cobra.Command {
-	c, config := onMaster("record", "record etcd's changes, and send them to the copies' destinations")
+	c, config := onMaster("record", "record etcd's changes, send them to the copies' destinations, and watch the cluster")
 	c.RunE = func(c *cobra.Command, _ []string) error {
-		master, err := timers.LoadScheduledRun(*config, c.Root().Version)
-		if err != nil {
-			return err
-		}
-		master.Record(c.Context(), 0, func(text string) { fmt.Fprintln(c.OutOrStdout(), text) })
-		return nil
+		return timers.Resident{
+			BackupConfig: *config, AlertsConfig: templates.AlertsConfigPath, Version: c.Root().Version, Metrics: metrics.Write,
+			Tell: func(text string) { fmt.Fprintln(c.OutOrStdout(), text) },
+		}.Run(c.Context())
 	}
 	return c
 }

@@ -90,6 +90,7 @@ func TestAlerts(t *testing.T) {
 		"":                   func(*status.Status) {},
 		"StatusIsMissing":    nil,
 		"StatusIsStale":      func(s *status.Status) { s.At = now.Add(-11 * time.Minute) },
+		"AllMastersDown":     func(s *status.Status) { s.Hosts[0].SSH = "no route to host" },
 		"LogLags":            func(s *status.Status) { s.ChangeLog[1].Time = time.Time{} },
 		"QuorumLost":         func(s *status.Status) { s.State = quorum.NoQuorum },
 		"NoSpareVoter":       func(s *status.Status) { s.Quorum.CanLose = 0 },
@@ -114,20 +115,41 @@ func TestAlerts(t *testing.T) {
 				if strings.Contains(m[1], "backup_failed") { // it is 0 while a master tries again
 					values = m[2] + "+0x8 0 " + m[2] + "+0x10"
 				}
-				series = append(series, map[string]any{"series": m[1], "values": values})
+				for _, instance := range []string{"cp-1", "cp-2"} { // as the masters serve them
+					series = append(series, map[string]any{"series": strings.Replace(m[1], "{", `{instance="`+instance+`",`, 1), "values": values})
+				}
 			}
 		}
 		if alert != "" {
 			firing = append(firing, map[string]any{"labels": fmt.Sprintf(`{alertname="HaInstall%s"}`, alert), "value": 1})
 		}
 		tests = append(tests, map[string]any{"interval": "1m", "input_series": series, "promql_expr_test": []map[string]any{
-			{"expr": `count by (alertname) (ALERTS{alertstate="firing"})`, "eval_time": "20m", "exp_samples": firing},
+			{"expr": `group by (alertname) (ALERTS{alertstate="firing"})`, "eval_time": "20m", "exp_samples": firing},
 		}})
 	}
 	promtool(t, "", "test", "rules", writeJSON(t, map[string]any{"rule_files": []string{rules}, "tests": tests}))
 	if all, _ := os.ReadFile(rules); bytes.Count(all, []byte("- alert:")) != len(faults)-1 {
 		t.Error("an alert has no fault here")
 	}
+}
+
+// The masters that serve no metrics cannot say that they are down.
+func TestTheLossOfAllMastersIsCriticalWithoutAnyMetric(t *testing.T) {
+	rules, _ := filepath.Abs("../../docs/monitoring/rules.yaml")
+	var tests []map[string]any
+	for last, firing := range map[string][]map[string]any{"1": nil, "0": {{"labels": `{alertname="HaInstallAllMastersDown"}`, "value": 1}}} {
+		tests = append(tests, map[string]any{
+			"interval": "1m",
+			"input_series": []map[string]any{
+				{"series": `up{job="ha-install-prod",instance="cp-1"}`, "values": "0+0x5"},
+				{"series": `up{job="ha-install-prod",instance="cp-2"}`, "values": last + "+0x5"},
+			},
+			"promql_expr_test": []map[string]any{
+				{"expr": `count by (alertname) (ALERTS{alertstate="firing",severity="critical"})`, "eval_time": "3m", "exp_samples": firing},
+			},
+		})
+	}
+	promtool(t, "", "test", "rules", writeJSON(t, map[string]any{"rule_files": []string{rules}, "tests": tests}))
 }
 
 func TestTheDashboardAsksForGaugesThatExist(t *testing.T) {

@@ -94,7 +94,7 @@ func (h Host) Backups(keys []templates.CopyKeys, labelled bool) (Set, error) {
 	if labelled {
 		files = append(files, templates.BackupLabelFiles()...)
 	}
-	if labelled && h.Cluster.Spec.Backup.Log {
+	if labelled && templates.NeedsLogService(h.Cluster) {
 		files = append(files, templates.LogLabelFile())
 	}
 	return timer(BackupsName, files, BackupUnits(h.Cluster)...), err
@@ -103,7 +103,7 @@ func (h Host) Backups(keys []templates.CopyKeys, labelled bool) (Set, error) {
 // BackupUnits are the timer of Backups, the socket for the other masters' backups, and the recorder if they keep a log.
 func BackupUnits(c *inventory.Cluster) []string {
 	units := []string{templates.BackupTimer, templates.ReceiveSocket}
-	if c.Spec.Backup.Log {
+	if templates.NeedsLogService(c) { // also for the watcher alone, so that a log that is turned off stops
 		units = append(units, templates.LogService)
 	}
 	return units
@@ -116,6 +116,15 @@ const RenewalName = "renewal-timer"
 func (h Host) Renewal(labelled bool) (Set, error) {
 	files, err := templates.RenewalFiles(templates.RenewalConfigOf(h.Cluster, h.Host), labelled)
 	return timer(RenewalName, files, templates.RenewalTimer), err
+}
+
+// AlertsName is the name of the set that Alerts returns.
+const AlertsName = "alerts"
+
+// Alerts is Backups for the watcher. The two sets share the recorder's unit.
+func (h Host) Alerts(receivers []templates.AlertReceiver, labelled bool) (Set, error) {
+	files, err := templates.AlertsFiles(h.Cluster, h.Host, receivers, labelled)
+	return timer(AlertsName, files, templates.LogService), err
 }
 
 func timer(name string, files []templates.File, units ...string) Set {

@@ -135,6 +135,9 @@ func (h Host) timers() (all []Set, err error) {
 		if templates.NeedsRenewalTimer(h.Cluster) {
 			add(h.Renewal(h.Release.SELinux))
 		}
+		if spec.Alerts.NeedsWatcher() {
+			add(h.Alerts(nil, h.Release.SELinux))
+		}
 	}
 	return all, err
 }
@@ -143,7 +146,11 @@ func (h Host) timerItems() (all []Item, _ error) {
 	timers, err := h.timers()
 	for _, s := range timers {
 		unit := s.Units[0].Name
-		all = slices.Concat(all, s.items(unit, templates.BackupConfigPath, templates.BackupCopyDir), named(ProgramKind, unit, templates.BackupProgram))
+		own := s.items(unit, templates.BackupConfigPath, templates.BackupCopyDir, templates.AlertsReceiversPath)
+		own = slices.DeleteFunc(own, func(item Item) bool {
+			return slices.ContainsFunc(all, func(known Item) bool { return known.Name == item.Name }) // two sets may share a unit
+		})
+		all = slices.Concat(all, own, named(ProgramKind, unit, templates.BackupProgram))
 	}
 	if h.Cluster.Spec.Backup.ByDefault() { // apply leaves out a destination whose credentials a master cannot use
 		all = slices.DeleteFunc(all, func(item Item) bool { return templates.IsCopyFile(item.Name, -1) })

@@ -6,6 +6,7 @@ import (
 
 	"github.com/ha-install/ha-install/provision/base/units"
 	"github.com/ha-install/ha-install/provision/report/status/advise"
+	"github.com/ha-install/ha-install/provision/report/status/facts"
 	"github.com/ha-install/ha-install/provision/report/status/judge"
 	"github.com/ha-install/ha-install/provision/report/status/read"
 	"github.com/ha-install/ha-install/provision/run/session"
@@ -16,10 +17,17 @@ import (
 // connecting, while it queries the others.
 func Collect(ctx context.Context, s *session.Session) Status {
 	began := s.RoundStart()
-	st := publish(read.Cluster(ctx, s, began))
-	st.Schema = Schema
-	st.Cluster = s.Cluster.Metadata.Name
-	st.Took = units.Seconds(time.Since(began).Round(time.Millisecond))
+	seen := read.Cluster(ctx, s, began)
+	took := time.Since(began)
+	st := Of(s.Cluster.Metadata.Name, seen)
+	st.Took = units.Seconds(took.Round(time.Millisecond))
+	return st
+}
+
+// Of judges what a round has seen.
+func Of(cluster string, seen facts.Cluster) Status {
+	st := publish(seen)
+	st.Schema, st.Cluster = Schema, cluster
 	st.Evaluate()
 	return st
 }

@@ -109,6 +109,16 @@ func (d Document) Masters() map[string]string {
 	return all
 }
 
+// Cluster returns the inventory without its charts, whose values are withheld.
+func (d Document) Cluster() (*inventory.Cluster, error) {
+	plain := decoded(d)
+	delete(plain.spec(), "addons")
+	delete(object(object(object(plain.spec()["network"])["cni"])["cilium"]), "values")
+	data, _ := json.Marshal(plain) // it was decoded from JSON
+	c := &inventory.Cluster{}
+	return c, json.Unmarshal(data, c)
+}
+
 // WithItsEndpoint returns a copy of c with the document's endpoint and balancers.
 func (d Document) WithItsEndpoint(c *inventory.Cluster) (*inventory.Cluster, error) {
 	var settings inventory.EndpointSettings

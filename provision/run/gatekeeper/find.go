@@ -21,6 +21,8 @@ type Reading struct {
 	// Unlisted are those of Suspects on which an etcd of the cluster runs.
 	Unlisted  []string
 	LockedOut bool // see the function
+	// Releases are the Versions of masters that Hosts lacks. Only a master's watcher knows of such.
+	Releases []string
 }
 
 // Found is what a Reading means for an inventory.

@@ -144,8 +144,8 @@ func (h Host) Preconditions(ctx context.Context) Preconditions {
 	return ReadPreconditions(ctx, h.files)
 }
 
-// version is the release that the API server acts as, or "".
-func (h Host) version() string {
+// Version is the release that the API server acts as, or "".
+func (h Host) Version() string {
 	version, _ := state.ImageVersion(layout.APIServerManifest, h.files[layout.APIServerManifest]) // status names a damaged manifest
 	return version
 }

@@ -96,7 +96,8 @@ func (f *finder) upgrade() {
 			return
 		}
 	}
-	if versions := f.values(Host.version); len(versions) > 1 {
+	versions := slices.Compact(slices.Sorted(slices.Values(append(f.values(Host.Version), f.Releases...))))
+	if len(versions) > 1 {
 		f.add(Upgrade, advice.New(command), failure.ConflictError{
 			What: "an upgrade was interrupted", Why: "the masters run Kubernetes " + strings.Join(versions, " and "),
 			Run: command + ", with the inventory of that upgrade",

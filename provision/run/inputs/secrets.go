@@ -44,7 +44,7 @@ func registerFields(s *session.Session, path string, value any) {
 			registerFields(s, path, item)
 		}
 	case string:
-		if name == "credentialsFile" || name == "sudoPasswordFile" {
+		if name == "credentialsFile" || name == "sudoPasswordFile" || name == "urlFile" {
 			registerFile(path, s.Path(v))
 		}
 		if !strings.ContainsAny(v, "@?") { // a URL may have a login or a query
@@ -62,6 +62,8 @@ func registerFile(path, file string) {
 	case strings.HasSuffix(path, ".sudoPasswordFile"):
 		password, _ := usertext.ReadSecret(file)
 		redact.Add(password)
+	case strings.HasSuffix(path, ".urlFile"):
+		_, _ = readURL(file)
 	case strings.HasPrefix(path, ".spec.backup."):
 		_ = copies.CheckCredentialsFile(file)
 	default:

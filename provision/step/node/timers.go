@@ -2,6 +2,7 @@ package node
 
 import (
 	"context"
+	"encoding/json"
 	"path"
 	"slices"
 
@@ -21,6 +22,7 @@ type Timer struct {
 	service    string   // the unit that the timer starts
 	companions []string // other units that may be enabled
 	unitFiles  []string
+	resident   bool     // it has a job in templates.LogService, which stays as long as another timer has one
 	data       []string // files and directories that go with it
 }
 
@@ -28,20 +30,25 @@ type Timer struct {
 var (
 	BackupTimer = Timer{
 		Name: declared.BackupsName, Config: templates.BackupConfigPath, Unit: templates.BackupTimer,
-		service: templates.BackupService, companions: []string{templates.ReceiveSocket, templates.LogService},
+		service: templates.BackupService, companions: []string{templates.ReceiveSocket}, resident: true,
 		unitFiles: backupUnitFiles(), data: []string{templates.BackupCopyDir, templates.BackupStatePath, templates.LogStatePath},
 	}
 	RenewalTimer = Timer{
 		Name: declared.RenewalName, Config: templates.RenewalConfigPath, Unit: templates.RenewalTimer,
 		service: templates.RenewalService, unitFiles: templates.RenewalUnits(), data: []string{templates.RenewalStatePath},
 	}
+	// Watcher is no timer, but is installed and removed like one.
+	Watcher = Timer{
+		Name: declared.AlertsName, Config: templates.AlertsConfigPath, Unit: templates.LogService, resident: true,
+		data: []string{templates.AlertsReceiversPath, templates.AlertsStatePath, templates.AlertsLedgerPath, templates.AlertsTestedPath},
+	}
 
 	// timers are those that the survey looks for, and that Reset removes.
-	timers = []Timer{BackupTimer, RenewalTimer}
+	timers = []Timer{BackupTimer, RenewalTimer, Watcher}
 )
 
 func backupUnitFiles() []string {
-	paths := slices.Concat([]string{templates.LogUnit, templates.LogLabelFile().Path}, templates.BackupUnits(), templates.ReceiveUnits())
+	paths := slices.Concat(templates.BackupUnits(), templates.ReceiveUnits())
 	for _, f := range templates.BackupLabelFiles() {
 		paths = append(paths, f.Path)
 	}
@@ -68,6 +75,10 @@ func (t Timer) Remove(ctx context.Context, h host.Host) error {
 	if err := t.stop(ctx, h); err != nil {
 		return err
 	}
+	residentFiles, err := t.leaveResident(ctx, h)
+	if err != nil {
+		return err
+	}
 	var others []string
 	for _, other := range timers {
 		if other.Name != t.Name {
@@ -83,10 +94,43 @@ func (t Timer) Remove(ctx context.Context, h host.Host) error {
 		remove = append(remove, path.Dir(templates.BackupProgram))
 	}
 	return system.RunAll(ctx, h,
-		append([]string{"rm", "-f"}, t.unitFiles...),
+		slices.Concat([]string{"rm", "-f"}, residentFiles, t.unitFiles),
 		[]string{"systemctl", "daemon-reload"},
 		append(remove, t.data...),
 		append([]string{"rm", "-f"}, t.signs()...))
+}
+
+var disable = []string{"systemctl", "disable", "--now"}
+
+// leaveResident ends the timer's job in templates.LogService. If that was the last one, it returns the unit's files, to be removed.
+func (t Timer) leaveResident(ctx context.Context, h host.Host) (files []string, _ error) {
+	if !t.resident {
+		return nil, nil
+	}
+	stays, err := t.sharesResident(ctx, h)
+	if err != nil {
+		return nil, err
+	}
+	if !stays {
+		return []string{templates.LogUnit, templates.LogLabelFile().Path}, system.StopUnits(ctx, h, disable, templates.LogService)
+	}
+	if _, err := hostfiles.MarkPending(ctx, h, t.Name, nil, t.Config); err != nil { // a sign must outlast the configuration
+		return nil, err
+	}
+	if err := system.RunAll(ctx, h, []string{"rm", "-f", t.Config}); err != nil {
+		return nil, err
+	}
+	return nil, system.StopUnits(ctx, h, []string{"systemctl", "try-restart"}, templates.LogService)
+}
+
+// sharesResident reports whether the other job of templates.LogService is configured.
+func (t Timer) sharesResident(ctx context.Context, h host.Reader) (bool, error) {
+	if t.Name != declared.AlertsName {
+		return system.Exists(ctx, h, templates.AlertsConfigPath)
+	}
+	data, err := system.ReadOptional(ctx, h, templates.BackupConfigPath)
+	var backups templates.BackupConfig
+	return json.Unmarshal(data, &backups) == nil && backups.Log, err
 }
 
 func (t Timer) stop(ctx context.Context, h host.Host) error {
@@ -94,7 +138,9 @@ func (t Timer) stop(ctx context.Context, h host.Host) error {
 	if err := system.RunAll(ctx, h, []string{"systemctl", "daemon-reload"}); err != nil {
 		return err
 	}
-	disable := []string{"systemctl", "disable", "--now"}
+	if t.service == "" {
+		return nil
+	}
 	if err := system.StopUnits(ctx, h, disable, t.Unit); err != nil {
 		return err
 	}

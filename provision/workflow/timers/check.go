@@ -20,6 +20,7 @@ const checkOutput = "/run/hainstall-backup-check.out"
 // selfCheck is a timer's job in the mode that only checks.
 type selfCheck struct {
 	job, verb, config string
+	unit              string // what starts after the check
 	flags             []string
 	// warnsOfDestinations makes a destination that fails a warning, and not an error.
 	warnsOfDestinations bool
@@ -46,7 +47,7 @@ func backupCheckFor(k *node.Kit) selfCheck {
 	_, bare := k.SplitByInService(k.Remaining(k.Cluster.ControlPlanes()))
 	joinsMasters := k.Established && len(bare) > 0
 	setsUp := k.Verb() == "backup schedule" || k.Verb() == "apply" && !joinsMasters
-	c := selfCheck{job: "scheduled backups", verb: "backup", config: templates.BackupConfigPath}
+	c := selfCheck{job: "scheduled backups", unit: "backup timer", verb: "backup", config: templates.BackupConfigPath}
 	c.warnsOfDestinations = len(b.Copies) > 0 && (!setsUp || b.ByDefault())
 	return c
 }
@@ -62,7 +63,7 @@ func (c selfCheck) run(ctx context.Context, h host.Host, labelled bool) error {
 	if err := c.runOnce(ctx, h, labelled); err != nil {
 		return err
 	}
-	phase.Tell(ctx, fmt.Sprintf("warning: the backup timer of %s starts, although its check has failed: %s", h.Name(), failed.Stderr))
+	phase.Tell(ctx, fmt.Sprintf("warning: the %s of %s starts, although its check has failed: %s", c.unit, h.Name(), failed.Stderr))
 	return nil
 }
 

@@ -1,6 +1,7 @@
 // Package timers installs and removes the jobs that the masters do by themselves, with a copy of this program.
 // It also has the backup timer's job and the recorder of the log. Package schedule decides which master takes each
-// backup, and package renew has the job that renews certificates and defragments etcd.
+// backup, and package renew has the job that renews certificates and defragments etcd. The recorder shares its
+// process with the watcher of package watch; see Resident.
 //
 // Work that can share a timer's tick needs only a field in that timer's configuration, and a call in its Run, as
 // the defragmentation has in renew.Timer. A job with units of its own needs five parts:

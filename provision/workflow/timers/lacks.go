@@ -21,14 +21,15 @@ import (
 )
 
 // Lacks says why this machine cannot set up each of the masters' timers. The zero value lacks nothing.
-type Lacks struct{ backups, renewal error }
+type Lacks struct{ backups, renewal, alerts error }
 
 // CheckTimers fails early if this machine lacks something that the masters' timers will need. It passes a running
 // cluster that has its schedule only by default and lacks only the program; Lacks.Stages then warns.
 func CheckTimers(ctx context.Context, s *session.Session) (Lacks, error) {
 	l, err := FindLacks(ctx, s)
-	refusal := cmp.Or(l.renewal, l.backups, err)
-	if _, noProgram := errors.AsType[*MissingProgramError](l.backups); !noProgram || l.renewal != nil || !s.Cluster.Spec.Backup.ByDefault() {
+	refusal := cmp.Or(l.renewal, l.backups, l.alerts, err)
+	_, noProgram := errors.AsType[*MissingProgramError](l.backups)
+	if !noProgram || l.renewal != nil || l.alerts != nil || !s.Cluster.Spec.Backup.ByDefault() {
 		return l, refusal
 	}
 	if running, err := isRunning(ctx, s); running || err != nil {
@@ -55,7 +56,7 @@ func isRunning(ctx context.Context, s *session.Session) (bool, error) {
 // FindLacks is CheckTimers for a repair, which must finish from whatever machine is at hand.
 func FindLacks(ctx context.Context, s *session.Session) (l Lacks, err error) {
 	scheduled, renews := s.Cluster.Spec.Backup.Schedule != "", templates.NeedsRenewalTimer(s.Cluster)
-	l.backups = CheckCredentials(ctx, s)
+	l.backups, l.alerts = CheckCredentials(ctx, s), watcherLacks(ctx, s)
 	if !scheduled && !renews {
 		return l, nil
 	}
@@ -85,7 +86,11 @@ func (l Lacks) Stages(k *node.Kit) []phase.Stage {
 	if l.renewal != nil {
 		renewal = postponed("no-renewal", renewalTimerJobs(k.Cluster), l.renewal)
 	}
-	return append(backups, renewal...)
+	alerts := AlertStages(k)
+	if l.alerts != nil {
+		alerts = postponed("no-alerts", "alerts", l.alerts)
+	}
+	return slices.Concat(backups, alerts, renewal) // the watcher restarts only if it or the schedule brings a new program
 }
 
 // postponed leaves out the advice of a refusal, which ends with repeating the repair.

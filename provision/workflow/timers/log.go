@@ -9,7 +9,6 @@ import (
 	"path/filepath"
 	"time"
 
-	"github.com/coreos/go-systemd/v22/daemon"
 	clientv3 "go.etcd.io/etcd/client/v3"
 	"go.uber.org/zap"
 	"google.golang.org/grpc"
@@ -25,14 +24,11 @@ import (
 )
 
 // Record keeps this master's log of changes until ctx ends. interval is the time between two segments, or 0 for the
-// default. tell gets each failure once.
-func (t ScheduledRun) Record(ctx context.Context, interval time.Duration, tell func(string)) {
+// default. alive, which may be nil, is called as long as the recorder does not hang. tell gets each failure once.
+func (t ScheduledRun) Record(ctx context.Context, interval time.Duration, alive func(), tell func(string)) {
 	r := &changelog.Recorder{
 		Cluster: t.Config.Cluster, Directory: changelog.Directory(t.Config.Directory), StateFile: t.logState(), Interval: interval,
-		Connect: t.connectToWatch, Master: t.logMaster, Shortage: t.logShortage, Seal: t.seal, Tell: tell,
-	}
-	if limit, _ := daemon.SdWatchdogEnabled(false); limit > 0 {
-		r.Alive = func() { _, _ = daemon.SdNotify(false, daemon.SdNotifyWatchdog) } // if systemd hears nothing, it restarts the unit
+		Connect: t.connectToWatch, Master: t.logMaster, Shortage: t.logShortage, Seal: t.seal, Tell: tell, Alive: alive,
 	}
 	for _, to := range t.Config.LogDestinations() {
 		r.Destinations = append(r.Destinations, changelog.Destination{Name: to.To, Open: func(ctx context.Context) (changelog.Remote, error) {

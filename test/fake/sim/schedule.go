@@ -14,6 +14,9 @@ func (h *Host) checkTurn(argv []string) error {
 	if slices.Contains(argv, templates.RenewalConfigPath) {
 		check[1], check[5] = "certs", templates.RenewalConfigPath
 	}
+	if slices.Contains(argv, templates.AlertsConfigPath) {
+		check[1], check[5] = "alerts", templates.AlertsConfigPath
+	}
 	proves := argv[len(argv)-1] != "--skip-destinations"
 	if !proves {
 		check = append(check, "--skip-destinations")
@@ -31,7 +34,7 @@ func (h *Host) checkTurn(argv []string) error {
 		says = "no such file or directory"
 	case !h.etcdProcess():
 		says = "etcd does not answer"
-	case proves && check[1] == "backup" && h.DestinationsSay != "":
+	case proves && check[1] != "certs" && h.DestinationsSay != "":
 		says = h.DestinationsSay
 	default:
 		return nil

@@ -54,6 +54,11 @@ type Details struct {
 	LacksKubeProxy bool
 	Unenforced     *Cause // set if the cluster has NetworkPolicies without effect
 	DecayErr       error  // why it is not known whether the nodes can start pods
+
+	// FromMaster is set by a master's watcher. It knows only its own files, and not which masters answer at the endpoint.
+	FromMaster bool
+	// BackedUpElsewhere means that the backups of a master whose files are not known could restore the cluster.
+	BackedUpElsewhere bool
 }
 
 // Running is an operation in progress, according to the host locks.

@@ -71,6 +71,8 @@ type Host struct {
 	// Renewal is set for a master, and KubeletServing for a node, if the inventory has autoRenew.
 	Renewal        *Renewal `json:"renewal,omitempty"`
 	KubeletServing *Expiry  `json:"kubeletServingCertificate,omitempty"`
+	// Watcher is set for a master, if the inventory has alerts.
+	Watcher *Watcher `json:"watcher,omitempty"`
 
 	HostDetails `json:"-"`
 }
@@ -181,6 +183,14 @@ type Renewal struct {
 
 	Result string `json:"-"` // of the service
 	Err    string `json:"-"` // of the last attempt
+}
+
+// Watcher is the state of the job that sends a master's alerts.
+type Watcher struct {
+	Service string    `json:"service"`           // systemd's ActiveState, or "missing"
+	At      time.Time `json:"time,omitzero"`     // of its last report
+	Outcome string    `json:"outcome,omitempty"` // which master sends
+	Err     string    `json:"error,omitempty"`   // the deliveries that fail
 }
 
 // States of a component.

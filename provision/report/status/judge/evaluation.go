@@ -24,6 +24,7 @@ type Verdict struct {
 	LocalFaults    []SharedFault
 	ChangedFiles   map[string][]declared.Gap // that explain a failing component, by host
 	RenewalTrouble map[string]string         // by host
+	BackupTrouble  map[string]string         // the first warning of each master's timer, copies or recorder
 }
 
 // evaluation collects the verdict.

@@ -21,7 +21,7 @@ func (c *evaluation) recorders(masters []facts.Host) {
 	begun := slices.ContainsFunc(masters, func(h facts.Host) bool { return h.ChangeLog != nil && !h.ChangeLog.Since.IsZero() })
 	for _, h := range masters {
 		if s := h.ChangeLog; s != nil && (begun || s.Err != "") {
-			c.warnRecorder(h.Name, s)
+			c.noteBackupTrouble(h.Name, func() { c.warnRecorder(h.Name, s) })
 		}
 	}
 }

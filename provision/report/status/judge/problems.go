@@ -146,6 +146,7 @@ func (c *evaluation) host(h facts.Host) {
 	c.disks(h)
 	c.spaceForRepairs(h)
 	c.defragmentation(h)
+	c.watcher(h)
 	c.node(h)
 	for _, file := range h.StrayManifests {
 		c.problem("%s: %s defines a static pod a second time", h.Name, file)
@@ -273,7 +274,7 @@ func (c *evaluation) endpoint(masters int) {
 	e := c.st.Endpoint
 	if e.Err != "" {
 		c.problem("endpoint %s: %s", e.Address, e.Err)
-	} else if n := len(e.Backends); n < masters {
+	} else if n := len(e.Backends); n < masters && !c.st.FromMaster {
 		c.problem("endpoint %s: %d of %d masters answer there: %s", e.Address, n, masters, strings.Join(e.Backends, ", "))
 	}
 	for _, v := range e.From {

@@ -89,7 +89,7 @@ func (c *evaluation) protection(s schedule.Survey) {
 		}
 		switch {
 		case p.Fault == "":
-		case p.Healing || !c.st.Quorum.State.HasQuorum():
+		case p.Healing || !c.st.Quorum.State.HasQuorum() || c.st.BackedUpElsewhere:
 			c.warn("%s", where+p.Fault)
 		default:
 			c.unprotected(Unprotected{Text: where + p.Fault})

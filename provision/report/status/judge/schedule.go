@@ -33,6 +33,7 @@ const (
 // backups judges the masters' timers, and then what each place can restore.
 func (c *evaluation) backups() {
 	st := c.st
+	c.BackupTrouble = map[string]string{}
 	var with []facts.Host
 	var without []string
 	for _, h := range st.Hosts {
@@ -42,8 +43,10 @@ func (c *evaluation) backups() {
 			without = append(without, h.Name)
 		default:
 			with = append(with, h)
-			c.warnSchedule(h.Name, h.Schedule)
-			c.warnFailedCopies(h.Name, h.Schedule)
+			c.noteBackupTrouble(h.Name, func() {
+				c.warnSchedule(h.Name, h.Schedule)
+				c.warnFailedCopies(h.Name, h.Schedule)
+			})
 		}
 	}
 	if len(with) == 0 {
@@ -61,6 +64,15 @@ func (c *evaluation) backups() {
 	}
 	c.recorders(with)
 	c.protection(c.survey(with))
+}
+
+// noteBackupTrouble keeps the first warning that judge adds for a master.
+func (c *evaluation) noteBackupTrouble(name string, judge func()) {
+	before := len(c.Warnings)
+	judge()
+	if len(c.Warnings) > before && c.BackupTrouble[name] == "" {
+		c.BackupTrouble[name] = c.Warnings[before]
+	}
 }
 
 // noTimers is a problem only if the inventory names a schedule. The default begins with the cluster's next apply.

@@ -148,6 +148,7 @@ func (c *hostChecks) noteDaemons(ctx context.Context, q *look.Questions) {
 	if c.ih.Role == inventory.RoleControlPlane {
 		_, _ = staticpod.Read(ctx, q, c.ih)
 		c.noteBackups(ctx, q)
+		_, _ = readWatcher(ctx, q, cluster)
 		_, _ = unloadedCertificates(ctx, c.ih, q)
 	}
 	c.noteRenewal(ctx, q)
@@ -177,6 +178,7 @@ func (c *hostChecks) daemons(ctx context.Context, h host.Reader) {
 	if c.ih.Role == inventory.RoleControlPlane {
 		c.check("its static pods", func() error { return c.staticPods(ctx, h) })
 		c.check("its backups", func() error { return c.backups(ctx, h) })
+		c.check("its watcher", func() (err error) { st.Watcher, err = readWatcher(ctx, h, cluster); return err })
 		c.check("what its controllers have loaded", func() (err error) { st.Unloaded, err = unloadedCertificates(ctx, c.ih, h); return err })
 	}
 	c.renewal(ctx, h)

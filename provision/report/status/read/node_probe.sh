@@ -1,8 +1,8 @@
 # shellcheck shell=sh
 # Prints the state of the file systems that hold a node's data.
 # Then it prints the size in KiB of each path that ha-install has moved aside.
-# Reads only. Arguments: etcd_manifest and etcd_dir.
-etcd_manifest=$1 etcd_dir=$2
+# Reads only. Arguments: etcd_manifest and etcd_dir. A third one leaves the sizes out.
+etcd_manifest=$1 etcd_dir=$2 only_disks=${3-}
 LC_ALL=C
 export LC_ALL
 
@@ -26,6 +26,7 @@ for directory in / "$own_etcd" /var/lib/kubelet /var/lib/containerd /var/lib/con
 done
 stat --file-system --format 'disk=%i %S %b %a %c %d %n' -- "$@" || exit
 set +f
+[ -z "$only_disks" ] || exit 0
 
 # What ha-install has moved aside, and the working copies of interrupted repairs.
 set --

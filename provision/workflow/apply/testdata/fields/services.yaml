@@ -43,3 +43,7 @@ addons:
     valuesFromEnv: {auth.password: SHOP_PASSWORD}
     skipDefinitions: true
     skipSchema: true
+alerts:
+  receivers: [{name: on-call, format: alertmanager, urlFile: alerts-url, caFile: pki/ca.crt}]
+  heartbeat: {urlFile: alerts-url, caFile: pki/ca.crt}
+  metricsPort: 2377

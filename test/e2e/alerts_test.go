@@ -1,0 +1,132 @@
+//go:build e2e
+
+package e2e
+
+import (
+	"io"
+	"net"
+	"net/http"
+	"strconv"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/ha-install/ha-install/templates"
+	"github.com/ha-install/ha-install/test/fake/receiver"
+)
+
+const (
+	metricsPort = 2377
+	// afterWork is the time in which a watcher would tell of what an operation has left behind.
+	afterWork = 90 * time.Second
+)
+
+// alertedCluster is the lab's usual cluster, with a receiver on this machine.
+type alertedCluster struct {
+	*receiver.Server
+	path string
+}
+
+// theMastersTell leaves the cluster without alerts again.
+func theMastersTell(t *testing.T, plain string) {
+	server, err := receiver.Start(t.Context(), theLab.Gateway, t.TempDir())
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer server.Close()
+	c := alertedCluster{server, writeInventory(t, nil, func(d document) {
+		d.spec()["alerts"] = server.Alerts()
+		section(d.spec(), "alerts")["metricsPort"] = metricsPort
+	})}
+	t.Cleanup(func() {
+		if t.Failed() {
+			t.Log(askHosts(masters, "journalctl --unit "+templates.LogService+" --quiet --no-pager --lines 25; cat "+templates.AlertsStatePath))
+		}
+	})
+	began := time.Now()
+	ha(t, "apply", c.path).want(t, 0)
+	if tests := c.Since(began); len(tests) != len(masters) {
+		t.Fatalf("apply has sent %+v", tests)
+	}
+	t.Run("all is well", c.allIsWell)
+	t.Run("planned work", c.plannedWork)
+	t.Run("a dead master, and lost quorum", c.deadMasters)
+
+	ha(t, "apply", plain).want(t, 0)
+	for name, left := range onEach(t, masters, "ls /etc/ha-install /var/lib/ha-install | grep alerts; systemctl is-active "+templates.LogService) {
+		if left != "active" {
+			t.Errorf("%s should keep its recorder, and nothing of its watcher: %s", name, left)
+		}
+	}
+}
+
+func (c alertedCluster) await(t *testing.T, since time.Time, id, status string, limit time.Duration) receiver.Heard {
+	t.Helper()
+	heard, err := c.Await(t.Context(), since, id, status, limit)
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Logf("after %s: %s %s: %s", heard.At.Sub(since).Round(time.Second), status, id, heard.Text)
+	return heard
+}
+
+// allIsWell counts the CPU time of the whole unit: the recorder, the watcher and their finished scripts.
+func (c alertedCluster) allIsWell(t *testing.T) {
+	const ticks = `awk '{print $14+$15+$16+$17}' /proc/$(systemctl show --property MainPID --value ` + templates.LogService + `)/stat`
+	c.await(t, time.Now(), receiver.Heartbeat, "", afterWork)
+	before, began := shell(t, "cp-1", ticks), time.Now()
+	time.Sleep(2 * time.Minute)
+	from, _ := strconv.Atoi(before)
+	to, _ := strconv.Atoi(shell(t, "cp-1", ticks))
+	percent := float64(to-from) / time.Since(began).Seconds() // a tick is a hundredth of a second
+	if t.Logf("the recorder and the watcher use %.2f %% of a core", percent); from == 0 || percent > 2 {
+		t.Errorf("each may use 1 %%; the ticks were %d and %d", from, to)
+	}
+	response, err := http.Get("http://" + net.JoinHostPort(addressOf(t, "cp-2"), strconv.Itoa(metricsPort)) + "/metrics")
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer func() { _ = response.Body.Close() }()
+	text, _ := io.ReadAll(response.Body)
+	for _, want := range []string{`state="PASS"} 1`, "ha_install_etcd_can_lose", "ha_install_certificate_expiry", "ha_install_backup_timestamp"} {
+		if !strings.Contains(string(text), want) {
+			t.Errorf("the metrics lack %s:\n%s", want, text)
+		}
+	}
+	if s, r := statusOf(t, c.path); s.faultless() != nil || strings.Contains(r.stdout, "alerts: ") || len(c.Since(began)) > 0 {
+		t.Errorf("the receiver has %+v, and status says:\n%s", c.Since(began), r.stdout)
+	}
+}
+
+func (c alertedCluster) plannedWork(t *testing.T) {
+	began := time.Now()
+	ha(t, "reboot", c.path, "cp-1", "w-1").want(t, 0)
+	time.Sleep(afterWork)
+	if heard := c.Since(began); len(heard) > 0 {
+		t.Errorf("a reboot has sent %+v", heard)
+	}
+}
+
+func (c alertedCluster) deadMasters(t *testing.T) {
+	began := time.Now()
+	turnOff(t, "cp-2") // the sender, since cp-1 has rebooted
+	if heard := c.await(t, began, "master-down/cp-2", "firing", 2*time.Minute); heard.Command == "" {
+		t.Errorf("it has no command: %+v", heard)
+	}
+	second := time.Now()
+	turnOff(t, "cp-3")
+	c.await(t, second, "quorum-lost", "firing", time.Minute)
+	turnOn(t, "cp-2", "cp-3")
+	back := time.Now()
+	c.await(t, back, "quorum-lost", "resolved", 5*time.Minute)
+	c.await(t, back, "master-down/cp-2", "resolved", 5*time.Minute)
+	awaitFaultless(t, c.path, 3*time.Minute)
+	c.await(t, time.Now(), receiver.Heartbeat, "", 3*time.Minute)
+	told := map[string]bool{}
+	for _, heard := range c.Since(began) {
+		if told[heard.ID+heard.Status] {
+			t.Errorf("it was told twice: %+v", heard)
+		}
+		told[heard.ID+heard.Status] = true
+	}
+}
