@@ -20,7 +20,11 @@ up the VIP. Quorum is checked before and after.
 
 The host's part of the cluster stays stopped through any number of boots, until
 "ha-install maintenance end". The cluster remembers who took it out, when and why.
-Other verbs go on without the host if they can, and none takes a second master down.`
+Other verbs go on without the host if they can, and none takes a second master down.
+
+--off is for a node that is off already, and will return. Once it has been unreachable
+from everywhere for two minutes, its pods and volumes are released to other nodes,
+including those of StatefulSets. Any sign of life stops the command.`
 
 const endMaintenanceHelp = `end returns a host to service. It runs preflight there, and repairs the software and
 the files that the work has changed, as apply would. It then starts the host, renews
@@ -45,14 +49,16 @@ func newBeginMaintenance() *cobra.Command {
 	var f maintenanceFlags
 	c := cli.HostArg(&cobra.Command{
 		Use: "begin INVENTORY HOST", Short: "Drain a host, and stop its part of the cluster",
-		Long:    beginMaintenanceHelp + "\n\n" + cli.InterruptHelp + "\n\n" + progress.EventHelp,
-		Example: `  ha-install maintenance begin --reason firmware inventory.yaml cp-2`,
+		Long: beginMaintenanceHelp + "\n\n" + cli.InterruptHelp + "\n\n" + progress.EventHelp,
+		Example: `  ha-install maintenance begin --reason firmware inventory.yaml cp-2
+  ha-install maintenance begin --off inventory.yaml w-1`,
 	}, inventory.RoleControlPlane, inventory.RoleWorker, inventory.RoleLoadBalancer)
 	f.task.Add(c)
 	c.Flags().StringVar(&f.options.Reason, "reason", "", "why; status shows it to your colleagues")
 	c.Flags().DurationVar(&f.options.Drain.Timeout, "drain-timeout", cordon.DefaultDrainTimeout, "how long to wait for the node to drain")
 	c.Flags().BoolVar(&f.options.Drain.Force, "delete-unmanaged-pods", false, "also delete pods that no controller will recreate")
 	addWorkloadFlags(c, &f.options.Workloads)
+	c.Flags().BoolVar(&f.options.Off, "off", false, "the node is off already: release its pods and volumes to other nodes")
 	c.RunE = func(c *cobra.Command, args []string) error {
 		if err := requireSecond("drain-timeout", f.options.Drain.Timeout); err != nil {
 			return err
@@ -91,5 +97,7 @@ func (f *maintenanceFlags) run(c *cobra.Command, args []string, workflow func(re
 		return err
 	}
 	f.options.Host = hosts[0]
-	return f.task.Run(c, args, approval.Task{Workflow: workflow(f.options), Cluster: cluster, Base: base, Unchanged: hosts[0].Name + unchanged})
+	return f.task.Run(c, args, approval.Task{
+		Workflow: cli.WithLocalProbes(workflow(f.options)), Cluster: cluster, Base: base, Unchanged: hosts[0].Name + unchanged,
+	})
 }

@@ -46,3 +46,10 @@ func (f Found) StaleCordon(c *inventory.Cluster, n corev1.Node) bool {
 		return listed && ours && !slices.ContainsFunc(states, f.Has)
 	}
 }
+
+// StaleTaint reports whether a Node has our taint out-of-service although its host answers, and is not in maintenance.
+// The host has returned during a repair or was reinstalled, or a restore has brought the taint back.
+func (f Found) StaleTaint(n corev1.Node) bool {
+	_, out := f.AbsenceOf(n.Name)
+	return kube.HasOurOutOfService(&n) && !out && slices.Contains(f.Answering, n.Name)
+}

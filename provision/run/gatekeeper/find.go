@@ -3,6 +3,7 @@ package gatekeeper
 import (
 	"cmp"
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 
@@ -54,6 +55,8 @@ type Found struct {
 	Moved []string
 	// Bare are the masters that answer, and are not part of the cluster.
 	Bare []string
+	// Answering are the hosts that were read.
+	Answering []string
 }
 
 // Has reports whether the cluster is in a state.
@@ -75,7 +78,7 @@ type finder struct {
 }
 
 func newFinder(c *inventory.Cluster, r Reading) *finder {
-	f := &finder{Reading: r, c: c, Found: Found{Records: map[string][]byte{}}}
+	f := &finder{Reading: r, c: c, Found: Found{Records: map[string][]byte{}, Answering: slices.Sorted(maps.Keys(r.Hosts))}}
 	for _, ih := range c.ControlPlanes() {
 		if h, answers := r.Hosts[ih.Name]; h.Marker.Established && h.Marker.Cluster == c.Metadata.Name {
 			f.masters, f.Applied = append(f.masters, master{ih, h}), state.AppliedRecord.Later(f.Applied, h.applied)

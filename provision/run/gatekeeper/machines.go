@@ -47,7 +47,8 @@ func (f *finder) maintenance() {
 	for _, a := range f.Maintenance.Hosts {
 		ih, listed := f.c.HostByName(a.Host)
 		h, answers := f.Hosts[a.Host]
-		if !listed || answers && !h.outOfService || f.rebuiltWithout(ih, a.At) {
+		marked := h.outOfService || a.Off && !h.NoNode
+		if !listed || answers && !marked || f.rebuiltWithout(ih, a.At) {
 			continue
 		}
 		a.Runs = answers && !h.held

@@ -22,6 +22,8 @@ type Absence struct {
 	By     string    `json:"by"`
 	At     time.Time `json:"at"`
 	Reason string    `json:"reason,omitempty"`
+	// Off means that the host was off already. It has no mark then, and nothing holds it when it boots.
+	Off bool `json:"off,omitempty"`
 	// Runs is set if the host answers and is not stopped: one of the two commands was interrupted.
 	Runs bool `json:"-"`
 }
@@ -31,7 +33,10 @@ func (a Absence) String() string {
 	if a.Reason != "" {
 		text += fmt.Sprintf(" (%q)", a.Reason)
 	}
-	if a.Runs {
+	switch {
+	case a.Runs && a.Off:
+		text += ", and is on again"
+	case a.Runs:
 		text += ", but it is NOT stopped"
 	}
 	return text

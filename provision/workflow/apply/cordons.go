@@ -20,6 +20,9 @@ func staleCordons(k *node.Kit, nodes map[string]*corev1.Node) (owners []string) 
 		if k.Admission().StaleCordon(k.Cluster, *n) && by != cordonOwner && by != "remove" {
 			owners = append(owners, by)
 		}
+		if k.Admission().StaleTaint(*n) { // it goes with the first cordons, because it keeps the pod network's own pod away
+			owners = append(owners, gatekeeper.ShutdownCordon)
+		}
 	}
 	return owners
 }

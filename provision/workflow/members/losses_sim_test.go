@@ -247,7 +247,7 @@ func TestPlanOfTwoRemovals(t *testing.T) {
 		if diff := cmp.Diff(want, got); diff != "" {
 			t.Errorf("figures (-want +got):\n%s", diff)
 		}
-		changes := []string{"backup", "begin", "cp-1: delete-node", "cp-1: remove-member", "cp-4: delete-node", "cp-4: remove-member", "end", "fetch-backup", "kubeadm-config", "lb-1: balancer", "lb-2: balancer"}
+		changes := []string{"backup", "begin", "cp-1: delete-node", "cp-1: remove-member", "cp-4: delete-node", "cp-4: remove-member", "end", "fetch-backup", "kubeadm-config", "lb-1: balancer", "lb-2: balancer", "release-pods"}
 		if diff := cmp.Diff(changes, scenario.InState(plan, phase.ToChange)); diff != "" {
 			t.Errorf("to change (-want +got):\n%s", diff)
 		}

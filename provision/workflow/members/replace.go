@@ -11,6 +11,7 @@ import (
 	"github.com/ha-install/ha-install/inventory"
 	"github.com/ha-install/ha-install/provision/base/failure"
 	"github.com/ha-install/ha-install/provision/base/phase"
+	"github.com/ha-install/ha-install/provision/check/liveness"
 	"github.com/ha-install/ha-install/provision/check/preflight"
 	"github.com/ha-install/ha-install/provision/check/safeguard"
 	"github.com/ha-install/ha-install/provision/etcd"
@@ -117,7 +118,7 @@ func (r *replacement) previewAfterRemoval(context.Context) ([]phase.Stage, error
 
 // probeLost looks up the lost hosts' members and Nodes through the remaining masters.
 func (r *replacement) probeLost(ctx context.Context) error {
-	waiting, cancel := timing.WithTimeout(ctx, flappingQuorumTimeout, timing.SurveyTrips)
+	waiting, cancel := timing.WithTimeout(ctx, liveness.FlappingQuorumTimeout, timing.SurveyTrips)
 	defer cancel()
 	var v quorum.Verdict
 	if phase.Wait(waiting, phase.Check{Name: "quorum", Run: func(ctx context.Context) error {
@@ -230,5 +231,6 @@ func (r *replacement) removalStages() []phase.Stage {
 		Step(spare.DespiteWebhooks(r.remaining.Session, r.recordStart())).
 		Append(phase.InSequence(append(back, r.uncleaned...), r.fence)).
 		Append(phase.InSequence(r.lost, r.removeLost)).
+		Append(r.releasePods()...).
 		Append(phase.InSequence(slices.Concat(r.lost, r.uncleaned), r.deleteNode))
 }

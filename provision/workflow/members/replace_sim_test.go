@@ -284,7 +284,7 @@ func TestPlanOfAReplacement(t *testing.T) {
 		if text := strings.Join(told, "\n"); !strings.Contains(text, "cp-3 is unreachable now") {
 			t.Errorf("the plan tells %q", text)
 		}
-		want := []string{"backup", "begin", "cp-3: delete-node", "cp-3: remove-member", "cp-4: join", "fetch-backup"}
+		want := []string{"backup", "begin", "cp-3: delete-node", "cp-3: release-pods", "cp-3: remove-member", "cp-4: join", "fetch-backup"}
 		if diff := cmp.Diff(want, scenario.InState(plan, phase.ToChange)); diff != "" {
 			t.Errorf("to change (-want +got):\n%s", diff)
 		}

@@ -3,7 +3,6 @@ package members
 import (
 	"slices"
 	"strings"
-	"time"
 
 	"github.com/ha-install/ha-install/inventory"
 	"github.com/ha-install/ha-install/provision/base/failure"
@@ -106,9 +105,6 @@ type replacement struct {
 	noted     map[string]quorum.MemberID // their IDs by host; 0 if that run finished or used an older version
 	ended     bool                       // that run finished
 }
-
-// flappingQuorumTimeout is how long a probe waits for an unstable quorum.
-const flappingQuorumTimeout = 15 * time.Second
 
 // noQuorumError explains that lost members cannot be removed without quorum.
 func (o ReplaceOptions) noQuorumError(v quorum.Verdict, cause error) error {

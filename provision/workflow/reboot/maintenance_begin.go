@@ -27,6 +27,7 @@ import (
 type MaintenanceOptions struct {
 	Host      inventory.Host
 	Reason    string
+	Off       bool // the operator confirms that the host is off
 	Drain     kube.DrainOptions
 	Workloads cordon.Patience
 }
@@ -46,6 +47,9 @@ func newMaintenance(k *node.Kit, o MaintenanceOptions) *maintenance {
 
 // BeginMaintenance drains a host, and stops its part of the cluster until EndMaintenance.
 func BeginMaintenance(o MaintenanceOptions) session.Workflow {
+	if o.Off {
+		return beginWhileOff(o)
+	}
 	w := node.OnRunningCluster("maintenance begin", func(ctx context.Context, k *node.Kit) ([]phase.Stage, error) {
 		return newMaintenance(k, o).leave(ctx)
 	})
@@ -110,7 +114,10 @@ func (m *maintenance) requireSpare() error {
 
 func (m *maintenance) absence() state.Absence {
 	earlier, _ := m.Admission().AbsenceOf(m.Host.Name)
-	return state.Absence{Host: m.Host.Name, By: m.Operation.Operator, At: time.Now().UTC().Truncate(time.Second), Reason: cmp.Or(m.Reason, earlier.Reason)}
+	return state.Absence{
+		Host: m.Host.Name, By: m.Operation.Operator, At: time.Now().UTC().Truncate(time.Second),
+		Reason: cmp.Or(m.Reason, earlier.Reason), Off: m.Off,
+	}
 }
 
 // recordAbsence marks the host last: without its mark, the masters' entry does not count.

@@ -65,7 +65,10 @@ func (r *comeback) begin(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	if _, r.due = marked[gatekeeper.OutOfServiceFile]; !r.due {
+	_, hasMark := marked[gatekeeper.OutOfServiceFile]
+	absence, _ := r.Admission().AbsenceOf(r.Host.Name)
+	r.due = hasMark || absence.Off
+	if !r.due {
 		if len(marked) == 0 {
 			return r.refuseBare()
 		}
@@ -264,7 +267,11 @@ func (r *comeback) takePods(ctx context.Context) phase.Stage {
 			ready.GoOnWithout(n.Name, "its Node is not ready")
 		}
 	}
-	return afterStart([]phase.Phase{verifyPods(ready, r.Host), cordon.PastDeadWebhooks(r.Session, r.drainer.Uncordon(r.Host))})
+	return afterStart([]phase.Phase{
+		cordon.LiftTaint(r.Session, r.Host.Name), // it also keeps the pod network's own pod away
+		verifyPods(ready, r.Host),
+		cordon.PastDeadWebhooks(r.Session, r.drainer.Uncordon(r.Host)),
+	})
 }
 
 func (r *comeback) end() phase.Stage {

@@ -95,6 +95,9 @@ func control(api *kubeapi.Server) {
 		if resource == "nodes" || namespace == metav1.NamespaceSystem && (resource == "pods" || resource == "deployments") {
 			controlCilium(api)
 		}
+		if resource == "nodes" || resource == "pods" && verb == "DELETE" {
+			defer followOutOfService(api)
+		}
 		tenant := api.Peek("replicasets", namespace, namespace) != nil
 		if tenant || resource == "nodes" {
 			replicate(api)

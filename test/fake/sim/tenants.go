@@ -81,7 +81,7 @@ func schedulableWorkers(api *kubeapi.Server) (names []string) {
 	for _, name := range api.Names("nodes") {
 		var n corev1.Node
 		typed(api.Peek("nodes", "", name[1:]), &n)
-		if _, master := n.Labels["node-role.kubernetes.io/control-plane"]; !master && !n.Spec.Unschedulable {
+		if _, master := n.Labels["node-role.kubernetes.io/control-plane"]; !master && !n.Spec.Unschedulable && !outOfService(&n) {
 			names = append(names, n.Name)
 		}
 	}

@@ -38,6 +38,7 @@ func (f NodeFacts) MissingMarks() string {
 // Cordons is what our own cordons do to the cluster.
 type Cordons struct {
 	// Stale has the Nodes whose cordon has outlived its operation. Owner is that operation, of the first Node.
+	// It is "" if they only have our taint out-of-service.
 	Stale []string
 	Owner string
 	// StopAll means that no Node takes ordinary pods, and that one would without a cordon of ours.
@@ -48,6 +49,9 @@ func (o Cordons) String() string {
 	names := o.Stale
 	if len(names) > FewHosts {
 		names = append(slices.Clone(names[:FewHosts]), "others")
+	}
+	if o.Owner == "" {
+		return "an earlier run has left the taint out-of-service on " + strings.Join(names, ", ")
 	}
 	return "an earlier " + o.Owner + " has left a cordon on " + strings.Join(names, ", ")
 }

@@ -97,9 +97,12 @@ func findCordons(c *inventory.Cluster, found gatekeeper.Found, nodes []corev1.No
 	for _, n := range nodes {
 		by := n.Annotations[kube.CordonedBy]
 		lasting := by == gatekeeper.ShutdownCordon || by == gatekeeper.MaintenanceCordon
-		if found.StaleCordon(c, n) && (lasting || ours.StopAll) {
+		switch {
+		case found.StaleCordon(c, n) && (lasting || ours.StopAll):
 			ours.Stale = append(ours.Stale, n.Name)
 			ours.Owner = cmp.Or(ours.Owner, by)
+		case found.StaleTaint(n):
+			ours.Stale = append(ours.Stale, n.Name)
 		}
 	}
 	return ours
