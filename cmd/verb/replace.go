@@ -25,8 +25,9 @@ With --with NEWHOST, another host replaces it. List both as masters in the inven
 The lost master must be dead, and nothing runs on it. For two minutes, replace probes
 its ports from this machine and every host, and watches etcd and its Node's lease.
 Any sign of life, even a slow answer or a refused connection, stops replace before it
-changes anything. By typing the host's name you confirm that it will stay off.
-Afterwards, delete it from the inventory.
+changes anything. The time for which the cluster has already missed the host counts,
+so ten seconds are enough for one that died long ago. By typing the host's name you
+confirm that it will stay off. Afterwards, delete it from the inventory.
 
 If the old host takes a login and works, --with moves its work instead. That host may
 also be a worker. The new host joins first, and the old one is then drained, removed

@@ -212,6 +212,17 @@ func (m *Members) downSince(peerURL string, answered bool) time.Time {
 	return m.down[key]
 }
 
+// SilentSince dates the silence of a member back to what the caller has proven, so that a gate does not wait for it again.
+// It changes nothing for a member that has answered the last probe, and the next answer ends the silence as always.
+func (m *Members) SilentSince(peerURL string, since time.Time) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	key := quorum.NormalURL(peerURL)
+	if m.down[key].After(since) {
+		m.down[key] = since
+	}
+}
+
 // act makes one change within CallTimeout, if it is allowed.
 func (m *Members) act(ctx context.Context, f func(context.Context) error) error {
 	if err := m.mayAct(ctx); err != nil {

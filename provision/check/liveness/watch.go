@@ -3,6 +3,7 @@ package liveness
 import (
 	"context"
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 
@@ -28,7 +29,8 @@ const (
 // ConfirmDead passes once the lost hosts have shown no sign of life for quorum.MinDead. Their
 // ports must not answer this machine or any cluster host, etcd must not see them, and
 // their Node leases must not be renewed. Hosts are probed in parallel, and any sign of
-// life fails the phase at once. noQuorum returns the error for a cluster without quorum.
+// life fails the phase at once. The silence that the cluster has already seen counts towards that time.
+// noQuorum returns the error for a cluster without quorum.
 func ConfirmDead(s *session.Session, dead []inventory.Host, noQuorum func(quorum.Verdict) error) phase.Phase {
 	search := &livenessProbe{Session: s, lost: dead, withoutQuorum: noQuorum, renewed: map[string]time.Time{}}
 	p := phase.Phase{
@@ -63,7 +65,8 @@ type livenessProbe struct {
 	*session.Session
 	lost          []inventory.Host
 	withoutQuorum func(quorum.Verdict) error
-	since         time.Time            // start of the silence; zero until one round has completed
+	since         time.Time            // start of our own probes; zero until one round has completed
+	watch         []time.Duration      // how long they must last, for each lost host
 	renewed       map[string]time.Time // first observed renew time of each Node lease
 	quorumLostAt  time.Time            // when the other members lost quorum; zero while they have it
 }
@@ -72,29 +75,49 @@ type livenessProbe struct {
 func (s *livenessProbe) probeOnce(ctx context.Context) error {
 	now := time.Now()
 	seen, err := s.signsOfLife(ctx)
+	if alive := s.alive(seen); alive != nil {
+		return phase.Final(alive)
+	}
 	if err != nil {
 		return err
 	}
-	if err := s.alive(seen); err != nil {
-		return phase.Final(err)
-	}
 	if s.since.IsZero() {
-		s.since = now
-	}
-	if s.Planning() { // a plan probes only once
-		for _, ih := range s.lost {
-			phase.Tell(ctx, fmt.Sprintf("%s is unreachable now; it must stay unreachable for %s before anything is changed", ih.Name, quorum.MinDead))
+		s.since = time.Now()
+		for _, is := range readSilence(ctx, s.Session, s.lost) {
+			s.watch = append(s.watch, is.watch())
 		}
-		return nil
+		return s.afterFirstRound(ctx)
 	}
-	if unseen := time.Since(s.since); unseen < quorum.MinDead {
-		return fmt.Errorf("unreachable for %s of the required %s", unseen.Round(time.Second), quorum.MinDead)
+	// Only a round that began after the required time shows that the host has not returned by then.
+	if watched, required := now.Sub(s.since), slices.Max(s.watch); watched < required {
+		return fmt.Errorf("unreachable for %s of the required %s", watched.Round(time.Second), required.Round(time.Second))
 	}
-	for _, ih := range s.lost {
-		phase.Tell(ctx, fmt.Sprintf("%s was unreachable for %s from this machine, from %s and from etcd, and its Node lease was not renewed",
-			ih.Name, quorum.MinDead, strings.Join(inventory.HostNames(s.Connected(s.Cluster.Spec.Hosts)), ", ")))
+	for i, ih := range s.lost {
+		s.Etcd.SilentSince(layout.PeerURL(ih), s.since.Add(s.watch[i]-quorum.MinDead))
+		phase.Tell(ctx, fmt.Sprintf("%s was unreachable for %s from this machine, from %s and from etcd, and its Node lease was not renewed%s",
+			ih.Name, s.watch[i].Round(time.Second), strings.Join(inventory.HostNames(s.Connected(s.Cluster.Spec.Hosts)), ", "), s.before(i)))
 	}
 	return nil
+}
+
+// afterFirstRound passes only in a plan, which probes once.
+func (s *livenessProbe) afterFirstRound(ctx context.Context) error {
+	if !s.Planning() {
+		return fmt.Errorf("unreachable for 0s of the required %s", slices.Max(s.watch).Round(time.Second))
+	}
+	for i, ih := range s.lost {
+		phase.Tell(ctx, fmt.Sprintf("%s is unreachable now; it must stay unreachable for %s before anything is changed%s",
+			ih.Name, s.watch[i].Round(time.Second), s.before(i)))
+	}
+	return nil
+}
+
+// before explains a watch that is shorter than quorum.MinDead.
+func (s *livenessProbe) before(lost int) string {
+	if s.watch[lost] == quorum.MinDead {
+		return ""
+	}
+	return fmt.Sprintf("; the cluster had already not heard from it for at least %s", (quorum.MinDead - s.watch[lost]).Round(time.Second))
 }
 
 // alive returns an *AliveError for each host with signs of life.
@@ -108,29 +131,31 @@ func (s *livenessProbe) alive(seen map[string][]string) error {
 	return phase.Join(all...)
 }
 
-// signsOfLife returns the signs of life by host name. An error means that probing failed.
+// signsOfLife returns the signs of life by host name. An error means that probing was incomplete; what was seen still counts.
 func (s *livenessProbe) signsOfLife(ctx context.Context) (map[string][]string, error) {
-	seen := SignsOfLifeOfEach(ctx, s.Session, s.lost)
+	seen := map[string][]string{}
+	for i, ports := range SignsOfLifeOfEach(ctx, s.Session, s.lost) {
+		seen[s.lost[i].Name] = ports
+	}
 	v := s.Etcd.Probe(ctx, etcd.Options{ReadOnly: true})
 	if err := s.requireQuorum(v); err != nil {
-		return nil, err
+		return seen, err
 	}
 	client, err := s.AnyAPI(ctx)
 	if err != nil {
-		return nil, err
+		return seen, err
 	}
-	byName := map[string][]string{}
-	for i, ih := range s.lost {
+	for _, ih := range s.lost {
 		if m, ok := v.Find(0, layout.PeerURL(ih)); ok && (m.Healthy || m.State == quorum.MemberHung || m.State == quorum.MemberForeign) {
-			seen[i] = append(seen[i], fmt.Sprintf("etcd: its member %s is %s", m.ID, m.State))
+			seen[ih.Name] = append(seen[ih.Name], fmt.Sprintf("etcd: its member %s is %s", m.ID, m.State))
 		}
 		moved, err := s.leaseRenewal(ctx, client, ih.Name)
 		if err != nil {
-			return nil, err
+			return seen, err
 		}
-		byName[ih.Name] = append(seen[i], moved...)
+		seen[ih.Name] = append(seen[ih.Name], moved...)
 	}
-	return byName, ctx.Err()
+	return seen, ctx.Err()
 }
 
 // requireQuorum fails while the other members have no quorum. If that persists, another master

@@ -45,7 +45,7 @@ func (h *Host) askHAProxy(argv []string) ([]byte, error) {
 						status = "DRAIN"
 					}
 				}
-				fmt.Fprintf(&b, "kube-apiserver,%s,0,%s,600,%s,\n", s.name, status, check)
+				fmt.Fprintf(&b, "kube-apiserver,%s,0,%s,%d,%s,\n", s.name, status, s.secondsInState(), check)
 			}
 		default:
 			return nil, h.unknown(argv)
@@ -53,6 +53,14 @@ func (h *Host) askHAProxy(argv []string) ([]byte, error) {
 		b.WriteString("\n")
 	}
 	return []byte(b.String()), nil
+}
+
+// secondsInState is HAProxy's lastchg. Only a loss of power has a time here.
+func (h *Host) secondsInState() int {
+	if h.off && !h.offSince.IsZero() {
+		return int(time.Since(h.offSince).Seconds())
+	}
+	return 600
 }
 
 // backends are the hosts that HAProxy's configuration names as servers.

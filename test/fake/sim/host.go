@@ -146,6 +146,7 @@ type Host struct {
 	lostData  string               // ID of the member whose data was wiped
 	boots     int
 	rebooting bool      // a timer is about to reboot it
+	offSince  time.Time // when it last lost its power
 	lostUntil time.Time // when the connection returns
 	steps     map[string]*step
 	// unfollowed holds the steps whose next poll loses the connection.

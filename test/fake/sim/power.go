@@ -76,7 +76,7 @@ func (w *World) Restore(name, path, content string) {
 }
 
 func (h *Host) endPower() {
-	h.off, h.rebooting = true, false
+	h.off, h.rebooting, h.offSince = true, false, time.Now()
 	h.steps = map[string]*step{}
 	h.orphans, h.apiEnded, h.etcdHas = false, false, ""
 	h.drained, h.enables = map[string]bool{}, map[string]time.Time{}
