@@ -86,6 +86,10 @@ func newRecover() *cobra.Command {
 		return flags.rebuild(c, cluster, base, args, "rebuilds etcd on the remaining masters, or removes the old cluster from masters that came back",
 			func(ctx context.Context, s *session.Session, tell func(string)) (session.Plan, error) {
 				s.Operator = cli.LocalDialer(c.Context())
+				if flags.confirm != "" { // nobody reads a plan, and the API is down meanwhile
+					o.Unplanned = true
+					return session.Plan{}, nil
+				}
 				plan, chosen, err := recovery.Plan(ctx, s, o, tell)
 				o.Agreed = &chosen
 				return plan, err

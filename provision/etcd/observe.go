@@ -10,6 +10,7 @@ import (
 
 	clientv3 "go.etcd.io/etcd/client/v3"
 
+	"github.com/ha-install/ha-install/provision/base/parallel"
 	"github.com/ha-install/ha-install/provision/base/units"
 	"github.com/ha-install/ha-install/provision/etcd/quorum"
 	"github.com/ha-install/ha-install/templates/timing"
@@ -95,10 +96,10 @@ func (m *Members) Observe(ctx context.Context, o Options) quorum.Observation {
 	}
 	each.Wait()
 	close(led)
-	for _, g := range m.ghosts(obs.Views) {
-		v, c := m.ghostView(ctx, g)
-		obs.Views, conns = append(obs.Views, v), append(conns, c)
-	}
+	ghosts := m.ghosts(obs.Views)
+	views, theirs := make([]quorum.View, len(ghosts)), make([]*conn, len(ghosts))
+	parallel.Range(ghosts, func(i int, g quorum.Listed) { views[i], theirs[i] = m.ghostView(ctx, g) })
+	obs.Views, conns = append(obs.Views, views...), append(conns, theirs...)
 	once.Wait()
 	catchUp(ctx, obs.Views, conns)
 	obs.At = m.now() // when leader and term were read, however long the hash takes

@@ -157,8 +157,11 @@ func (l *logged) allDataIsLost(t *testing.T) {
 		awaitOnHost(t, host, "an etcd that has found no data", "[ -e /var/lib/etcd/member/snap/db ]")
 	}
 	r := ha(t, "recover", "--backup-directory", t.TempDir(), "--confirm", clusterName, l.path)
-	r.want(t, 0, "and the log of changes")
-	t.Log(r.stderr)
+	r.want(t, 0)
+	if !strings.Contains(r.stdout, "and the log of changes") {
+		t.Errorf("recover did not use the log:\n%s", r.stdout)
+	}
+	t.Log(r.stdout)
 	lost(lostWithALog)
 }
 

@@ -106,6 +106,9 @@ func (s *Session) etcdClientFor(c *inventory.Cluster) *etcd.Members {
 			Name: ih.Name, PeerURL: layout.PeerURL(ih), ClientURL: "https://" + layout.LocalEtcd(ih.Family()),
 			MetricsURL: "http://" + net.JoinHostPort(ih.Family().Loopback(), "2381") + "/metrics",
 			Dial: func(ctx context.Context, network, address string) (net.Conn, error) {
+				if err := s.silent.timeout(network, address); err != nil {
+					return nil, err
+				}
 				return s.On(ih.Name).DialContext(ctx, network, address)
 			},
 			TLS: func(ctx context.Context) (*tls.Config, error) { return s.EtcdTLS(ctx, ih) },

@@ -122,6 +122,9 @@ func (s *Session) readForGatekeeper(ctx context.Context, withAPI bool, without [
 // askAPI returns nil if no API server answers. It asks one after the other, and does not wait for one that hangs.
 func (s *Session) askAPI(ctx context.Context) (_ *gatekeeper.API, lockedOut bool) {
 	for _, ih := range s.Connected(s.Cluster.ControlPlanes()) {
+		if s.cannotElect(ctx, ih) {
+			continue
+		}
 		ctx, cancel := timing.WithTimeout(ctx, gatekeeperPatience, timing.SurveyTrips)
 		var known *gatekeeper.API
 		if client, err := s.API(ctx, ih); err == nil {
@@ -133,6 +136,17 @@ func (s *Session) askAPI(ctx context.Context) (_ *gatekeeper.API, lockedOut bool
 		}
 	}
 	return nil, false
+}
+
+// cannotElect reports whether a master's etcd has no leader while too few masters answer for an election. Its API server
+// would keep every request waiting. It asks nothing while a majority answers.
+func (s *Session) cannotElect(ctx context.Context, ih inventory.Host) bool {
+	masters := s.Cluster.ControlPlanes()
+	if len(s.Connected(masters)) > len(masters)/2 {
+		return false
+	}
+	status, err := s.Etcd.MemberStatus(ctx, ih.Name)
+	return err == nil && status.Leader == 0
 }
 
 // runningEtcd returns those of the named addresses at which etcd has a certificate of the cluster, sorted.

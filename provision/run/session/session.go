@@ -45,6 +45,7 @@ type Session struct {
 	// absent is what the hosts that are out of service said before they were left out.
 	absent     map[string]gatekeeper.Host
 	beforeLock beforeLock
+	silent     *silentHosts
 
 	mu         sync.Mutex
 	proof      cachedVerdict           // the latest proof of quorum
@@ -70,6 +71,7 @@ func newSession(c *inventory.Cluster, baseDir string) *Session {
 		Cluster: c, BaseDir: baseDir,
 		timeoutScale: timing.Scale(len(c.Spec.Hosts)),
 		admission:    &admission{},
+		silent:       &silentHosts{},
 		hosts:        map[string]host.Host{},
 		down:         map[string]error{},
 		apis:         map[string]*kube.Client{},

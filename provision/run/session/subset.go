@@ -25,7 +25,7 @@ func (s *Session) only(keep func(inventory.Host) bool, lost ...inventory.Host) *
 	subset := newSession(&c, s.BaseDir)
 	subset.Operation, subset.Operator, subset.lock, subset.readOnly = s.Operation, s.Operator, s.lock, s.readOnly
 	subset.Log, subset.logins.link, subset.logins.at = s.Log, s.logins.stretch(), time.Now()
-	subset.endpointChange, subset.admission = s.endpointChange, s.admission
+	subset.endpointChange, subset.admission, subset.silent = s.endpointChange, s.admission, s.silent
 	s.mu.Lock()
 	subset.leftOut = s.leftOut
 	for _, ih := range c.Spec.Hosts {

@@ -1,6 +1,7 @@
 package state
 
 import (
+	"cmp"
 	"context"
 	"embed"
 	"errors"
@@ -8,6 +9,7 @@ import (
 	"io/fs"
 	"strconv"
 	"strings"
+	"sync"
 	"time"
 
 	"github.com/ha-install/ha-install/inventory"
@@ -163,38 +165,46 @@ func (m Master) Unused(cluster string) bool {
 	return (m.Marker.Cluster == "" || m.Marker.Cluster == cluster) && m.Marker.CASHA256 == "" && m.Bare()
 }
 
-// ReadMaster reads a master's marker, restore note, files and processes.
-func ReadMaster(ctx context.Context, ih inventory.Host, h host.Reader, adopted bool) (m Master, err error) {
-	if m.Marker, err = ReadMarker(ctx, h); err != nil && !errors.Is(err, fs.ErrNotExist) {
-		return m, err
+// ReadMaster reads a master's marker, restore note, files and processes, side by side.
+func ReadMaster(ctx context.Context, ih inventory.Host, h host.Reader, adopted bool) (m Master, _ error) {
+	var marker, note, files, tags, facts error
+	var reads sync.WaitGroup
+	reads.Go(func() { m.Marker, marker = ReadMarker(ctx, h) })
+	reads.Go(func() { m.Note, m.Pushed, note = readNote(ctx, h) })
+	reads.Go(func() { m.MissingFile, files = firstMissingFile(ctx, h, adopted) })
+	reads.Go(func() { m.Tags, tags = ManifestTags(ctx, h) })
+	reads.Go(func() { m.RestoreFacts, facts = ProbeRestoreFacts(ctx, ih, h) })
+	reads.Wait()
+	if errors.Is(marker, fs.ErrNotExist) {
+		marker = nil
 	}
-	if m.Note, err = RestoreRecord.Read(ctx, h); err != nil {
-		return m, err
+	return m, cmp.Or(marker, note, files, tags, facts)
+}
+
+// readNote also reports whether the master has the note's snapshot.
+func readNote(ctx context.Context, h host.Reader) (_ *RestoreNote, pushed bool, _ error) {
+	note, err := RestoreRecord.Read(ctx, h)
+	if note == nil || err != nil {
+		return note, false, err
 	}
+	snapshot := SnapshotPath(note.SHA256)
+	there, err := h.Stat(ctx, snapshot)
+	return note, there[snapshot].Sum == note.SHA256, err
+}
+
+func firstMissingFile(ctx context.Context, h host.Reader, adopted bool) (string, error) {
 	files := requiredMasterFiles()
-	there, err := h.Stat(ctx, append(files, templates.EncryptionConfigPath)...)
-	if err != nil {
-		return m, err
-	}
 	if !adopted {
 		files = append(files, templates.EncryptionConfigPath)
 	}
+	there, err := h.Stat(ctx, files...)
+	if err != nil {
+		return "", err
+	}
 	for _, f := range files {
 		if _, ok := there[f]; !ok {
-			m.MissingFile = f
-			break
+			return f, nil
 		}
 	}
-	if m.Note != nil {
-		snapshot := SnapshotPath(m.Note.SHA256)
-		if there, err = h.Stat(ctx, snapshot); err != nil {
-			return m, err
-		}
-		m.Pushed = there[snapshot].Sum == m.Note.SHA256
-	}
-	if m.Tags, err = ManifestTags(ctx, h); err != nil {
-		return m, err
-	}
-	m.RestoreFacts, err = ProbeRestoreFacts(ctx, ih, h)
-	return m, err
+	return "", nil
 }

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"sync"
 	"time"
 
 	"github.com/ha-install/ha-install/provision/backup"
@@ -44,8 +45,14 @@ func (rc *recovery) findBackups(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	masters, err := onmasters.Survey(ctx, rc.Session, onmasters.Stores(rc.Cluster)...)
 	found := backups{want: rc.Expected}
+	found.want.Cluster = rc.Cluster.Metadata.Name
+	var reads sync.WaitGroup
+	reads.Go(func() { found.want.CASHA256 = snapshot.CAFingerprint(ctx, rc.Session) })
+	reads.Go(func() { found.want.FormerCAs = snapshot.FormerCAs(ctx, rc.Session) })
+	reads.Go(func() { found.lineage = snapshot.ReadLineage(ctx, rc.Session, rc.fullInventory, rc.seen, rc.verdict) })
+	masters, err := onmasters.Survey(ctx, rc.Session, onmasters.Stores(rc.Cluster)...)
+	reads.Wait()
 	if err != nil {
 		found.unreadable = append(found.unreadable, "not all masters have listed their backups: "+err.Error())
 	}
@@ -54,9 +61,6 @@ func (rc *recovery) findBackups(ctx context.Context) error {
 			found.withoutPerl = append(found.withoutPerl, m.Host.Name())
 		}
 	}
-	found.want.Cluster, found.want.CASHA256 = rc.Cluster.Metadata.Name, snapshot.CAFingerprint(ctx, rc.Session)
-	found.want.FormerCAs = snapshot.FormerCAs(ctx, rc.Session)
-	found.lineage = snapshot.ReadLineage(ctx, rc.Session, rc.fullInventory, rc.seen, rc.verdict)
 	for _, b := range masters.Backups() {
 		found.add(candidate{path: b.URL(), manifest: b.Manifest, onMaster: &b})
 	}

@@ -24,7 +24,7 @@ import (
 // excluded hosts.
 func (rc *recovery) fenceOldCluster(r *restore.InPlace) []phase.Stage {
 	stillLost := phase.Check{Name: "confirmation that quorum is lost and the lost hosts are offline", Run: func(ctx context.Context) error {
-		alive := make(chan error, 1) // both wait for the lost hosts' whole timeout
+		alive := make(chan error, 1) // it waits for the lost hosts' whole timeout
 		go func() { alive <- liveness.RequireDead(ctx, rc.Session, rc.unreachableHosts()) }()
 		v := rc.Etcd.ProbeSettled(ctx, etcd.Options{ReadOnly: true, Inputs: true})
 		err := <-alive

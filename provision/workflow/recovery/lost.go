@@ -76,7 +76,11 @@ func (rc *recovery) checkLost(requireDead func() error) error {
 	if !rc.excludesUnreachable() {
 		return nil
 	}
-	return requireDead()
+	if err := requireDead(); err != nil {
+		return err
+	}
+	rc.TakeForSilent(rc.unreachableHosts()) // fenceOldCluster probes their ports again before anything stops
+	return nil
 }
 
 // checkApproved requires --lost to name every unreachable host, and the way to be the approved

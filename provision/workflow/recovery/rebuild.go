@@ -5,6 +5,7 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"sync"
 	"time"
 
 	"github.com/ha-install/ha-install/inventory"
@@ -21,6 +22,7 @@ import (
 
 // rebuild rebuilds the cluster from one snapshot on the remaining masters.
 func (rc *recovery) rebuild(ctx context.Context, run *phase.Runner) error {
+	defer rc.TakeForSilent(nil) // a join must see an old member that returns
 	var survivor snapshot.Kept
 	if rc.way == WaySurvivor {
 		if err := run.Run(ctx, []phase.Stage{phase.One(rc.snapshotSurvivor(&survivor))}); err != nil {
@@ -58,8 +60,11 @@ func (rc *recovery) participates(ih inventory.Host) bool {
 
 // prepareRestore returns a restore for the remaining masters. survivor counts only for WaySurvivor.
 func (rc *recovery) prepareRestore(ctx context.Context, survivor snapshot.Kept) (_ *restore.InPlace, err error) {
-	rc.balancerFacts, _ = backends{rc.Kit, rc.fullInventory}.readFacts(ctx) // they only decide an order
-	rc.sickBalancers = spare.SickBalancers(ctx, rc.Session, backends{rc.Kit, rc.fullInventory}.balancers())
+	all := backends{rc.Kit, rc.fullInventory}
+	var reads sync.WaitGroup
+	reads.Go(func() { rc.balancerFacts, _ = all.readFacts(ctx) }) // they only decide an order
+	reads.Go(func() { rc.sickBalancers = spare.SickBalancers(ctx, rc.Session, all.balancers()) })
+	reads.Wait()
 	var source etcddata.Source
 	switch {
 	case rc.way == WayFinish:

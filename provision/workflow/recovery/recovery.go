@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"strings"
+	"sync"
 
 	"github.com/ha-install/ha-install/inventory"
 	"github.com/ha-install/ha-install/provision/base/failure"
@@ -66,6 +67,7 @@ func notWorker(ih inventory.Host) bool { return ih.Role != inventory.RoleWorker 
 // begin refuses while a master that was stopped on purpose could simply return.
 func (rc *recovery) begin(ctx context.Context) error {
 	snapshot.FetchAtEnd(rc.Session, rc.Backup)
+	rc.Defer(func() { rc.TakeForSilent(nil) })
 	found := rc.Admission()
 	for _, ih := range rc.Cluster.ControlPlanes() {
 		if a, out := found.AbsenceOf(ih.Name); out && !a.Runs && found.Note == nil {
@@ -84,22 +86,28 @@ func (rc *recovery) begin(ctx context.Context) error {
 
 // assess probes every member and data directory, and chooses the way.
 func (rc *recovery) assess(ctx context.Context) (err error) {
+	rc.TakeForSilent(nil)
 	requireDead, stop := rc.probeLost(ctx)
 	defer stop()
-	if rc.seen, err = rc.ReadMasters(ctx); err != nil {
+	var reads sync.WaitGroup
+	reads.Go(func() { rc.seen, err = rc.ReadMasters(ctx) })
+	reads.Go(func() { rc.outside = rejoin.OutsideWorkers(ctx, rc.Session) })
+	reads.Go(func() { rc.verdict = rc.Etcd.ProbeSettled(ctx, etcd.Options{ReadOnly: true, Inputs: true}) })
+	reads.Wait()
+	if err != nil {
 		return err
 	}
-	rc.outside = rejoin.OutsideWorkers(ctx, rc.Session)
-	rc.verdict = rc.Etcd.ProbeSettled(ctx, etcd.Options{ReadOnly: true, Inputs: true})
 	if err := state.RejectAbandonedRestore(rc.fullInventory, rc.seen); err != nil {
 		return err
 	}
 	if rc.note = rc.lastNote(); rc.note != nil && rc.note.NewHosts && !rc.note.Done {
 		return state.UnfinishedRestoreError(*rc.note, "its hosts")
 	}
-	rc.full = rc.isFull(ctx)
-	rc.findSick(ctx)
-	if err := rc.findBackups(ctx); err != nil {
+	reads.Go(func() { rc.full = rc.isFull(ctx) })
+	reads.Go(func() { rc.findSick(ctx) })
+	reads.Go(func() { err = rc.findBackups(ctx) })
+	reads.Wait()
+	if err != nil {
 		return err
 	}
 	rc.facts = rc.gather()
@@ -147,6 +155,9 @@ func (rc *recovery) execute(ctx context.Context, run *phase.Runner) error {
 	if err := rc.announce(ctx, run, "look"); err != nil {
 		return err
 	}
+	if err := rc.standInForPlan(ctx); err != nil {
+		return err
+	}
 	if err := rc.checkApproved(); err != nil {
 		return err
 	}
@@ -172,6 +183,24 @@ func (rc *recovery) execute(ctx context.Context, run *phase.Runner) error {
 		return err
 	}
 	return rc.reportSick()
+}
+
+// standInForPlan gives a run without a plan what the plan would have: a way that later readings may not change, and the
+// refusals of the rebuild before the first change.
+func (rc *recovery) standInForPlan(ctx context.Context) error {
+	if !rc.Unplanned {
+		return nil
+	}
+	rc.Agreed = new(rc.way)
+	changesFirst := rc.way == WaySurvivor || rc.way.rebuilds() && len(rc.withoutProgram) > 0
+	if !changesFirst { // the rebuild itself begins with those refusals
+		return nil
+	}
+	r, err := rc.predictRestore(ctx)
+	if err != nil {
+		return err
+	}
+	return r.Begin(ctx)
 }
 
 // startMembers starts the members that are stopped, and reads the data of those that stay

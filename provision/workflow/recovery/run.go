@@ -25,6 +25,8 @@ type Options struct {
 	// Agreed is the approved way from Plan. Any other way is a *StalePlanError. nil accepts
 	// any way.
 	Agreed *Way
+	// Unplanned means that the operator has confirmed without a plan. The way that the run chooses first is then the agreed one.
+	Unplanned bool
 	// Backup says where to find backups and where to save the survivor's snapshot.
 	Backup snapshot.Options
 	// Expected holds further inputs to verify a backup: the openers that decrypt its keys.

@@ -1,11 +1,13 @@
 package restore
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"maps"
 	"slices"
 	"strings"
+	"sync"
 	"time"
 
 	"github.com/ha-install/ha-install/inventory"
@@ -89,17 +91,10 @@ func (r *InPlace) Begin(ctx context.Context) (err error) {
 	if len(r.Cluster.ControlPlanes()) == 0 {
 		return r.refuseWithoutMasters()
 	}
-	if err := r.RequireTunnels(ctx, r.Cluster.ControlPlanes()); err != nil {
+	damagedCertificates, err := r.readMasters(ctx)
+	if err != nil {
 		return err
 	}
-	if r.Seen, err = r.ReadMasters(ctx); err != nil {
-		return err
-	}
-	away := inventory.NotIn(r.Cluster, r.FullCluster.Spec.Hosts)
-	if err := status.RequireValidCertificates(ctx, r.Session, r.Cluster.ControlPlanes(), away); err != nil {
-		return err
-	}
-	r.etcdBefore = r.Etcd.Probe(ctx, etcd.Options{ReadOnly: true, Inputs: true})
 	notes := map[string]state.RestoreNote{}
 	for name, m := range r.Seen {
 		if m.Note != nil {
@@ -127,13 +122,29 @@ func (r *InPlace) Begin(ctx context.Context) (err error) {
 	if err := checkRestorable(r.Cluster, r.Source, r.Seen, r.Note.Token); err != nil {
 		return err
 	}
-	if err := status.RequireWholeCertificates(ctx, r.Session, r.Cluster.ControlPlanes(), away, status.ToStart|status.ToAskEtcd|status.ToAskAPI); err != nil {
-		return err
+	if damagedCertificates != nil {
+		return damagedCertificates
 	}
 	if err := r.checkAgainstCluster(ctx); err != nil {
 		return err
 	}
 	return r.requireSoundMasters(ctx)
+}
+
+// readMasters asks side by side. Damaged certificates are apart, because the refusals of a master that lacks files come first.
+func (r *InPlace) readMasters(ctx context.Context) (damagedCertificates, err error) {
+	masters, away := r.Cluster.ControlPlanes(), inventory.NotIn(r.Cluster, r.FullCluster.Spec.Hosts)
+	var noTunnels, unread, expired error
+	var reads sync.WaitGroup
+	reads.Go(func() { noTunnels = r.RequireTunnels(ctx, masters) })
+	reads.Go(func() { r.Seen, unread = r.ReadMasters(ctx) })
+	reads.Go(func() { expired = status.RequireValidCertificates(ctx, r.Session, masters, away) })
+	reads.Go(func() {
+		damagedCertificates = status.RequireWholeCertificates(ctx, r.Session, masters, away, status.ToStart|status.ToAskEtcd|status.ToAskAPI)
+	})
+	reads.Go(func() { r.etcdBefore = r.Etcd.Probe(ctx, etcd.Options{ReadOnly: true, Inputs: true}) })
+	reads.Wait()
+	return damagedCertificates, cmp.Or(noTunnels, unread, expired)
 }
 
 // newNote builds the note that this run writes to the masters before it stops anything.
