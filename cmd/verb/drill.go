@@ -34,6 +34,9 @@ Scenarios, in order:
   master               turn off the master that leads etcd
   partition            cut the master that leads etcd off from the others
   balancer             turn off the balancer that holds the virtual IP
+  worker               turn off a worker, and time a Service, a Deployment and a
+                       StatefulSet there; it ends your pods on that worker too, so
+                       it runs only if --scenario names it
 
 --zone cuts all hosts of a zone off from the others, workers included, and turns its
 balancers off. The scenarios above then run only if --scenario names them. A zone
@@ -70,7 +73,8 @@ Duration fields end in "Seconds" and count from the failure unless noted.
               until the cluster was healthy; takeovers (what, from, to,
               afterSeconds); clients: requests, failures, gaps, lost writes, and
               a timeline in steps of 0.25 s; workload: requests to a pod, and
-              pod start times; urls: requests, failed and gapSeconds
+              pod start times, with worker (leftServiceSeconds, deploymentSeconds,
+              statefulSetSeconds); urls: requests, failed and gapSeconds
   error       why the drill ended early
 `
 
@@ -111,8 +115,8 @@ func (f *drillFlags) add(c *cobra.Command) {
 	flags := c.Flags()
 	flags.StringVar(&f.report, "report", "", "write an HTML report with charts to this file")
 	flags.StringVar(&f.confirm, "confirm", "", "confirm with the cluster's name instead of typing it")
-	flags.StringSliceVar(&f.scenarios, "scenario", nil, "run only these scenarios: "+strings.Join(drill.Names(), ", "))
-	_ = c.RegisterFlagCompletionFunc("scenario", cobra.FixedCompletions(drill.Names(), cobra.ShellCompDirectiveNoFileComp)) // cannot fail: the flag exists
+	flags.StringSliceVar(&f.scenarios, "scenario", nil, "run only these scenarios: "+strings.Join(drill.Choices(), ", "))
+	_ = c.RegisterFlagCompletionFunc("scenario", cobra.FixedCompletions(drill.Choices(), cobra.ShellCompDirectiveNoFileComp)) // cannot fail: the flag exists
 	cli.ZoneFlag(c, &f.zones, "cut off these zones, one at a time")
 	flags.StringVar(&f.off, "power-off-hook", "", "program that powers off the host named in its argument")
 	flags.StringVar(&f.on, "power-on-hook", "", "program that powers the host on and exits when it boots")
@@ -132,7 +136,7 @@ func (f *drillFlags) add(c *cobra.Command) {
 
 func (f *drillFlags) run(c *cobra.Command, args []string) error {
 	if c.Flags().Changed("scenario") && len(f.scenarios) == 0 { // an empty shell variable must not select all
-		return &exitcode.UsageError{Err: fmt.Errorf("%s: --scenario is empty; choose from %s", c.CommandPath(), strings.Join(drill.Names(), ", "))}
+		return &exitcode.UsageError{Err: fmt.Errorf("%s: --scenario is empty; choose from %s", c.CommandPath(), strings.Join(drill.Choices(), ", "))}
 	}
 	for i, name := range f.scenarios {
 		f.scenarios[i] = strings.ToLower(strings.TrimSpace(name))

@@ -21,6 +21,8 @@ type Workload struct {
 	Not                    string   // the node to avoid
 	On                     []string // the allowed nodes; empty means all except Not
 	Lookup                 string   // a name that its pods look up all the time; "" for none
+	// Prefers is the node on which the pod begins, and from which it may be evicted. It overrides Not and On.
+	Prefers string
 }
 
 func (w Workload) labels() map[string]string { return map[string]string{"app": w.Name} }
@@ -32,6 +34,9 @@ func (w Workload) podSpec() corev1.PodSpec {
 	spec.Containers[0].Resources.Requests = corev1.ResourceList{corev1.ResourceCPU: resource.MustParse("50m")}
 	if w.Lookup != "" {
 		spec.Containers[0].Env = []corev1.EnvVar{{Name: "LOOKUP", Value: w.Lookup}}
+	}
+	if w.Prefers != "" {
+		return likeATenant(spec, w.Prefers)
 	}
 	where := corev1.NodeSelectorRequirement{Key: corev1.LabelHostname, Operator: corev1.NodeSelectorOpNotIn, Values: []string{w.Not}}
 	if len(w.On) > 0 {

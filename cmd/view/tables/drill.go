@@ -130,7 +130,20 @@ func drillNotes(s drill.Result) []string {
 	if w := s.Workload; w != nil && w.Late > 0 {
 		lines = append(lines, fmt.Sprintf("%d requests to a running pod took up to %s; the pod network connected in time, so a host or the SSH tunnel was busy", w.Late, drillTime(w.Slowest)))
 	}
+	if w := s.Workload; w != nil && w.Worker != nil {
+		lines = append(lines,
+			whenItHappened("the Service stopped sending requests to "+s.Host, w.Worker.LeftService),
+			whenItHappened("the Deployment's pod ran on another node", w.Worker.Deployment),
+			whenItHappened("the StatefulSet's pod, which waits for its host, ran again", w.Worker.StatefulSet))
+	}
 	return lines
+}
+
+func whenItHappened(what string, at *units.Seconds) string {
+	if at == nil {
+		return "not seen: " + what
+	}
+	return what + " after " + drillTime(*at)
 }
 
 // drillPods describes the effect on pods; nil if no workload was measured.

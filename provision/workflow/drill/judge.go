@@ -118,6 +118,9 @@ func (t Thresholds) workload(w Workload, bad func(string, ...any)) {
 	}
 	pod("a new pod", w.Scheduled)
 	pod("a replacement pod", w.Replaced)
+	if w.Worker != nil {
+		judgeWorker(*w.Worker, bad)
+	}
 }
 
 // Conclude sets the report's verdict to the worst of its scenarios. A report does

@@ -70,6 +70,9 @@ func (d *drillRun) runScenario(ctx context.Context, sc Scenario) error {
 		return fmt.Errorf("before injecting the failure: %w", err)
 	}
 	load, err := d.startWorkload(ctx, hit)
+	if err == nil && sc.worker {
+		err = load.startOnVictim(ctx)
+	}
 	if err != nil {
 		return fmt.Errorf("before injecting the failure: %w", err)
 	}
@@ -114,8 +117,13 @@ func (d *drillRun) measure(ctx context.Context, s observedFault, r Result) error
 	repairs := time.Now()
 	waiting, cancel := context.WithTimeout(ctx, drillRecoveryTimeout)
 	defer cancel()
+	var stateful sync.WaitGroup
+	if s.scenario.worker {
+		stateful.Go(func() { s.load.measureStateful(waiting, failed) })
+	}
 	err = phase.Wait(waiting, d.clusterHealthy())
 	r.Recovered = units.Seconds(time.Since(repairs))
+	stateful.Wait()
 	for _, w := range s.urls {
 		r.URLs = append(r.URLs, w.End())
 	}
@@ -234,6 +242,9 @@ func (d *drillRun) watch(ctx context.Context, s observedFault, failed time.Time)
 	var all sync.WaitGroup
 	if s.load != nil {
 		all.Go(func() { s.load.measureScheduling(watching, failed) })
+	}
+	if s.scenario.worker { // an eviction takes longer than failoverTimeout
+		all.Go(func() { s.load.measureEviction(ctx, failed) })
 	}
 	for i, what := range s.target.Leads {
 		seen[i] = Takeover{What: what, From: s.leaders[what]}

@@ -121,6 +121,17 @@ type Workload struct {
 	// time until a Deployment replaced a deleted pod. nil means not before recovery.
 	Scheduled *units.Seconds `json:"scheduledSeconds,omitempty"`
 	Replaced  *units.Seconds `json:"replacedSeconds,omitempty"`
+	Worker    *WorkerLoss    `json:"worker,omitempty"` // only in the scenario of that name
+}
+
+// WorkerLoss holds the times of the pods that ran on a worker that failed. nil means that it did not happen.
+type WorkerLoss struct {
+	// LeftService is the time until a Service no longer listed its pod there as ready.
+	LeftService *units.Seconds `json:"leftServiceSeconds,omitempty"`
+	// Deployment is the time until a Deployment's pod ran on another node.
+	Deployment *units.Seconds `json:"deploymentSeconds,omitempty"`
+	// StatefulSet is the time until a StatefulSet's pod ran again. It waits for the repair of its host.
+	StatefulSet *units.Seconds `json:"statefulSetSeconds,omitempty"`
 }
 
 // Where a node's lookups come from.

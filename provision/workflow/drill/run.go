@@ -58,7 +58,7 @@ func (d *drillRun) clusterHealthy() phase.Check {
 
 // facts gathers the current leaders and the VIP holder.
 func (d *drillRun) facts(ctx context.Context) (Facts, error) {
-	f := Facts{Leaders: map[string]string{}, local: d.Cluster.BalancesLocally()}
+	f := Facts{Leaders: map[string]string{}, local: d.Cluster.BalancesLocally(), noImage: d.image == ""}
 	for _, ih := range d.Cluster.ControlPlanes() {
 		f.Masters = append(f.Masters, ih.Name)
 	}
@@ -73,6 +73,9 @@ func (d *drillRun) facts(ctx context.Context) (Facts, error) {
 	}
 	client, err := d.AnyAPI(ctx)
 	if err != nil {
+		return f, err
+	}
+	if f.Workers, err = d.openWorkers(ctx, client); err != nil {
 		return f, err
 	}
 	for _, component := range []string{Scheduler, ControllerManager} {

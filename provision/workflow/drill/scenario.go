@@ -16,8 +16,9 @@ type Scenario struct {
 	// kind and process are arguments of the injection script.
 	kind, process string
 	// leads is the component whose leader is the target; "" for the balancer.
-	leads string
-	zone  string // whose hosts are all targets; "" for one host
+	leads  string
+	zone   string // whose hosts are all targets; "" for one host
+	worker bool   // the target is a worker
 }
 
 // The components that elect a leader, named after their leases if they have one.
@@ -60,7 +61,10 @@ var scenarios = []Scenario{
 		Mitigates: "keepalived on another balancer takes the virtual IP"},
 }
 
-// Names returns all scenario names in run order.
+// Choices returns the names that Select takes, in run order.
+func Choices() []string { return append(Names(), workerScenario.Name) }
+
+// Names returns the names of the default scenarios, in run order.
 func Names() []string {
 	var names []string
 	for _, s := range scenarios {
@@ -69,16 +73,18 @@ func Names() []string {
 	return names
 }
 
-// Select returns the named scenarios in run order, or all if names is empty.
+// Select returns the named scenarios in run order, or the default ones if names is empty.
 func Select(names []string) ([]Scenario, error) {
 	for _, name := range names {
-		if !slices.Contains(Names(), name) {
-			return nil, fmt.Errorf("there is no scenario %q; there are %s", name, strings.Join(Names(), ", "))
+		if !slices.Contains(Choices(), name) {
+			return nil, fmt.Errorf("there is no scenario %q; there are %s", name, strings.Join(Choices(), ", "))
 		}
 	}
-	return slices.DeleteFunc(slices.Clone(scenarios), func(s Scenario) bool {
-		return len(names) > 0 && !slices.Contains(names, s.Name)
-	}), nil
+	if len(names) == 0 {
+		names = Names()
+	}
+	all := append(slices.Clone(scenarios), workerScenario)
+	return slices.DeleteFunc(all, func(s Scenario) bool { return !slices.Contains(names, s.Name) }), nil
 }
 
 // Facts is the cluster state that Choose uses.
@@ -87,6 +93,8 @@ type Facts struct {
 	Leaders   map[string]string // component (Etcd, ...) -> its leader's host
 	VIPHolder string            // the balancer that has the virtual IP; "" for none
 	Balancers []string          // hosts that run the managed HAProxy and keepalived
+	Workers   []string          // those that take any pod
+	noImage   bool              // for the test pods
 	verdict   quorum.Verdict
 	local     bool // every node has its own balancer
 }
@@ -110,6 +118,9 @@ const minMasters = 3
 func (s Scenario) Choose(f Facts) Target {
 	if s.kind == kindBalancer {
 		return s.chooseBalancer(f)
+	}
+	if s.worker {
+		return s.chooseWorker(f)
 	}
 	if len(f.Masters) < minMasters {
 		return Target{LeftOut: fmt.Sprintf("%d masters cannot lose one", len(f.Masters))}

@@ -40,10 +40,11 @@ const (
 
 // workload measures the effect of one scenario on pods.
 type workload struct {
-	d     *drillRun
-	hit   victims
-	image string
-	old   kube.ReadyPod // the Deployment pod to delete
+	d            *drillRun
+	hit          victims
+	image        string
+	old          kube.ReadyPod // the Deployment pod to delete
+	statefulDown bool          // the StatefulSet's pod on a failed worker was seen not to be ready
 
 	stopRequests context.CancelFunc
 	requests     sync.WaitGroup
@@ -255,8 +256,13 @@ func (w *workload) end(ctx context.Context) (*Workload, error) {
 	ctx, cancel := timing.WithTimeout(context.WithoutCancel(ctx), namespaceBudget, timing.SurveyTrips)
 	defer cancel()
 	client, err := w.d.AnyAPI(ctx)
+	deployments := []string{servesPod, replacedPod}
+	if err == nil && w.seen.Worker != nil {
+		deployments = append(deployments, movedPod)
+		err = errors.Join(client.DeleteStatefulAndService(ctx, w.onVictim(movedPod)), client.DeleteStatefulAndService(ctx, w.onVictim(statefulPod)))
+	}
 	if err == nil {
-		err = client.DeleteWorkloads(ctx, w.d.namespace, servesPod, replacedPod)
+		err = client.DeleteWorkloads(ctx, w.d.namespace, deployments...)
 	}
 	w.mu.Lock()
 	defer w.mu.Unlock()
