@@ -35,7 +35,7 @@ func main() {
 	flag.IntVar(&p.rounds, "rounds", 3, "how often each side makes the cluster")
 	flag.IntVar(&p.rides, "upgrades", 1, "how often each side upgrades one; a round takes a quarter of an hour")
 	hosts := flag.Int("hosts", 0, "the only cluster size for the part scale, from 7 to 220")
-	only := flag.String("only", "", "making, clusters (making them, and losing the leader), gaps (losing it with a VIP, and with local balancers), upgrades, minors, losses, releases, beside, trips, line, copies, log, alerts, weight or scale: leave the other parts out")
+	only := flag.String("only", "", "making, clusters (making them, and losing the leader), gaps (losing it with a VIP, and with local balancers), upgrades, minors, losses, releases, beside, trips, line, copies, log, alerts, outages, weight or scale: leave the other parts out")
 	quick := flag.Bool("quick", false, "one round of everything: a look, not a measurement")
 	fast := flag.Bool("fast", false, "give ha-install's clusters spec.failover: fast")
 	flag.DurationVar(&calmPatience, "patience", calmPatience, "how long each run waits for an idle machine")
@@ -51,7 +51,7 @@ func main() {
 	p, known := map[string]parts{
 		"": {
 			rounds: p.rounds, unplug: true, gaps: p.rounds, rides: p.rides, minors: true, lose: true,
-			releases: true, beside: true, trips: true, line: true, copies: true, log: true, alerts: true, weight: true, sizes: p.sizes,
+			releases: true, beside: true, trips: true, line: true, copies: true, log: true, alerts: true, outages: true, weight: true, sizes: p.sizes,
 		},
 		"making":   {rounds: p.rounds},
 		"clusters": {rounds: p.rounds, unplug: true},
@@ -66,6 +66,7 @@ func main() {
 		"copies":   {copies: true},
 		"log":      {log: true},
 		"alerts":   {alerts: true},
+		"outages":  {outages: true},
 		"weight":   {weight: true},
 		"scale":    {sizes: p.sizes},
 	}[*only]
@@ -94,6 +95,7 @@ type parts struct {
 	copies   bool  // the bytes for a join of many workers
 	log      bool  // what the log of changes costs
 	alerts   bool  // the time until a receiver knows of a dead master
+	outages  bool  // what follows the death of a host
 	weight   bool  // the repairs of a full cluster
 	sizes    []int // numbers of hosts
 }
@@ -183,6 +185,9 @@ func (b *bench) run(ctx context.Context, p parts) error {
 	}
 	if p.alerts && failed == nil {
 		failed = b.alertRows(ctx, os.Stdout)
+	}
+	if p.outages && failed == nil {
+		failed = b.outages(ctx, os.Stdout)
 	}
 	if p.weight && failed == nil {
 		failed = b.weigh(ctx, os.Stdout)

@@ -211,6 +211,7 @@ func suites() map[string][]part {
 		"members": {
 			fresh,
 			{"replace", replaced},
+			{"a dead worker", deadWorker},
 			{"another distribution", otherDistribution},
 		},
 		"five-masters": {
