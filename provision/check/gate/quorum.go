@@ -30,6 +30,18 @@ func QuorumWhileJoining(s *session.Session, title string, voters ...inventory.Ho
 
 // QuorumWith waits until want holds and the given hosts are voters. It prints the member table.
 func QuorumWith(s *session.Session, want quorum.Want, voters ...inventory.Host) phase.Check {
+	return QuorumAnd(s, want, func(v quorum.Verdict) error {
+		for _, ih := range voters {
+			if m, ok := v.Find(0, layout.PeerURL(ih)); !ok || m.Role != quorum.Voter {
+				return fmt.Errorf("%s is not a voter yet", ih.Name)
+			}
+		}
+		return nil
+	})
+}
+
+// QuorumAnd waits until want holds, and also judges the verdict that shows it.
+func QuorumAnd(s *session.Session, want quorum.Want, also func(quorum.Verdict) error) phase.Check {
 	lagging := &laggards{s: s}
 	return phase.Tracked(phase.Check{Name: "quorum", Run: func(ctx context.Context) error {
 		want := want
@@ -42,10 +54,8 @@ func QuorumWith(s *session.Session, want quorum.Want, voters ...inventory.Host) 
 		if err != nil {
 			return phase.Final(err)
 		}
-		for _, ih := range voters {
-			if m, ok := v.Find(0, layout.PeerURL(ih)); !ok || m.Role != quorum.Voter {
-				return fmt.Errorf("%s is not a voter yet", ih.Name)
-			}
+		if err := also(v); err != nil {
+			return err
 		}
 		ReportVerdict(ctx, v, want.What, nil)
 		if size := v.LargestDatabase(); want.Hash && want.HashUpTo == etcd.LiveHashLimit && size > want.HashUpTo {

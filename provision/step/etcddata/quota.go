@@ -76,15 +76,16 @@ func (r *Rebuild) requireAllMasters() error {
 
 // VerifyWrites runs all checks of the new cluster, including a write.
 func (r *Rebuild) VerifyWrites() phase.Phase {
-	noAlarm := phase.Check{Name: "no alarm", Run: func(ctx context.Context) error {
-		alarms, err := NoSpaceAlarms(ctx, r.Session)
-		if err == nil && len(alarms) > 0 { // a former member's alarm does not fail the quorum check
-			err = fmt.Errorf("member %s has a %s alarm", alarms[0].Member, alarms[0].Kind)
+	noAlarm := func(v quorum.Verdict) error {
+		for _, a := range v.Alarms {
+			if a.Kind == quorum.KindNoSpace { // a former member's alarm does not fail the quorum check
+				return fmt.Errorf("member %s has a %s alarm", a.Member, a.Kind)
+			}
 		}
-		return err
-	}}
-	healthy := gate.QuorumWith(r.Session, r.WantedHealth())
-	return phase.Phase{Name: "writes", GateTimeout: timing.RestartTimeout, Gate: []phase.Check{healthy, noAlarm}}
+		return nil
+	}
+	healthy := gate.QuorumAnd(r.Session, r.WantedHealth(), noAlarm)
+	return phase.Phase{Name: "writes", GateTimeout: timing.RestartTimeout, Gate: []phase.Check{healthy}}
 }
 
 // defragmentIfUseful defragments a member if that is worthwhile. It waits for all members

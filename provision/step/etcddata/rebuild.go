@@ -9,7 +9,6 @@ import (
 	"github.com/ha-install/ha-install/provision/base/failure"
 	"github.com/ha-install/ha-install/provision/base/phase"
 	"github.com/ha-install/ha-install/provision/check/gate"
-	"github.com/ha-install/ha-install/provision/etcd"
 	"github.com/ha-install/ha-install/provision/etcd/quorum"
 	"github.com/ha-install/ha-install/provision/machine/kubehost"
 	"github.com/ha-install/ha-install/provision/machine/layout"
@@ -64,20 +63,17 @@ func (r *Rebuild) WantedHealth() quorum.Want {
 func (r *Rebuild) VerifyNewQuorum() phase.Phase {
 	want := r.WantedHealth()
 	want.NoSpace = true
-	all := gate.QuorumWith(r.Session, want)
-	return phase.Phase{Name: "quorum", GateTimeout: timing.RestartTimeout, Gate: []phase.Check{all, {
-		Name: "a new cluster ID", Run: func(ctx context.Context) error {
-			id := r.Etcd.Probe(ctx, etcd.Options{ReadOnly: true}).ClusterID
-			switch id {
-			case 0:
-				return errors.New("no member reports a cluster ID")
-			case r.Note.Before, r.Source.Manifest.ClusterID:
-				return phase.Final(fmt.Errorf("the cluster ID is %s, as before the restore: old members could join", id))
-			}
-			r.Note.After = id
-			return nil
-		},
-	}}}
+	newID := func(v quorum.Verdict) error {
+		switch v.ClusterID {
+		case 0:
+			return errors.New("no member reports a cluster ID")
+		case r.Note.Before, r.Source.Manifest.ClusterID:
+			return phase.Final(fmt.Errorf("the cluster ID is %s, as before the restore: old members could join", v.ClusterID))
+		}
+		r.Note.After = v.ClusterID
+		return nil
+	}
+	return phase.Phase{Name: "quorum", GateTimeout: timing.RestartTimeout, Gate: []phase.Check{gate.QuorumAnd(r.Session, want, newID)}}
 }
 
 // Finish marks the restore as done on a master and removes its working files.

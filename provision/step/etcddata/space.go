@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/ha-install/ha-install/inventory"
+	"github.com/ha-install/ha-install/provision/base/parallel"
 	"github.com/ha-install/ha-install/provision/base/phase"
 	"github.com/ha-install/ha-install/provision/check/gate"
 	"github.com/ha-install/ha-install/provision/etcd"
@@ -57,13 +58,11 @@ func NoSpaceAlarms(ctx context.Context, s *session.Session) ([]quorum.Alarm, err
 
 // Statuses returns the status of each master that is not left out, in inventory order.
 func Statuses(ctx context.Context, sess *session.Session) ([]quorum.Status, error) {
-	var all []quorum.Status
-	for _, ih := range sess.Remaining(sess.Cluster.ControlPlanes()) {
-		s, err := sess.Etcd.MemberStatus(ctx, ih.Name)
-		if err != nil {
-			return nil, err
-		}
-		all = append(all, s)
+	all, err := parallel.Try(parallel.All, sess.Remaining(sess.Cluster.ControlPlanes()), func(ih inventory.Host) (quorum.Status, error) {
+		return sess.Etcd.MemberStatus(ctx, ih.Name)
+	})
+	if err != nil {
+		return nil, err
 	}
 	return all, nil
 }
