@@ -7,8 +7,8 @@ const (
 	changeApply   = "Yes, with apply."
 	changeRuntime = "Yes, with apply, one node at a time."
 	changeUpgrade = "Yes, with upgrade, even without a new Kubernetes version."
+	changeRollout = "Yes, with apply, which restarts one node at a time. An only master needs upgrade --accept-outage."
 	changeNode    = "Yes, with apply. It also removes those that it has set, and leaves all others alone."
-	changeGroup   = "Yes. Run apply, and then upgrade if the settings of a kubelet change."
 	changePackage = "Yes. apply installs a new one, and never removes one."
 	changeBackup  = "Yes. backup schedule or apply updates the masters."
 )
@@ -20,18 +20,19 @@ var changes = map[string]string{
 	"Cluster.kind":       changeFormat,
 	"Metadata.name":      "No. Every host is marked with the name, and preflight refuses a host of another cluster.",
 
-	"Spec.kubernetes": "Yes, with upgrade: to a newer patch, or to a later minor.",
-	"Spec.endpoint":   "Only with migrate endpoint. apply refuses another value.",
-	"Spec.ssh":        changeNextRun,
-	"Spec.preflight":  changeNextRun,
-	"Spec.pki":        "Only with certs rotate-ca. apply refuses CAs that are not the cluster's.",
-	"Spec.kubeadm":    changeUpgrade,
-	"Spec.failover":   "Yes. Run apply, and then upgrade.",
-	"Spec.firewall":   changeApply,
-	"Spec.addons":     changeApply,
-	"Spec.proxy":      changeRuntime,
-	"Spec.registries": changeRuntime,
-	"Spec.containerd": changeRuntime,
+	"Spec.kubernetes":  "Yes, with upgrade: to a newer patch, or to a later minor.",
+	"Spec.endpoint":    "Only with migrate endpoint. apply refuses another value.",
+	"Spec.ssh":         changeNextRun,
+	"Spec.preflight":   changeNextRun,
+	"Spec.pki":         "Only with certs rotate-ca. apply refuses CAs that are not the cluster's.",
+	"Spec.kubeadm":     changeRollout,
+	"Spec.failover":    changeRollout,
+	"Spec.masterFiles": changeRollout,
+	"Spec.firewall":    changeApply,
+	"Spec.addons":      changeApply,
+	"Spec.proxy":       changeRuntime,
+	"Spec.registries":  changeRuntime,
+	"Spec.containerd":  changeRuntime,
 
 	"Spec.packages":  changePackage,
 	"Group.packages": changePackage,
@@ -47,8 +48,8 @@ var changes = map[string]string{
 	"LoadBalancer.vip":             "Yes, with migrate endpoint.",
 	"LoadBalancer.interface":       changeApply,
 	"LoadBalancer.virtualRouterID": "Yes, with apply. The VIP is gone for about a second.",
-	"LoadBalancer.ipv6VIP":         "Add it with apply, then run upgrade for the API servers' certificates. Replace it with migrate endpoint.",
-	"LoadBalancer.dnsName":         changeUpgrade,
+	"LoadBalancer.ipv6VIP":         "Add it with apply, which restarts the masters for their certificates. Replace it with migrate endpoint.",
+	"LoadBalancer.dnsName":         changeRollout,
 	"LoadBalancer.frontends":       changeApply,
 
 	"Spec.hosts":                 "Yes. apply joins new hosts. Run remove for a node before you delete its entry.",
@@ -61,16 +62,16 @@ var changes = map[string]string{
 	"Group.zone":                 changeApply,
 	"Host.labels":                changeNode,
 	"Host.taints":                changeNode,
-	"Host.kubeletArgs":           changeUpgrade,
-	"Host.kubeletConfiguration":  changeUpgrade,
+	"Host.kubeletArgs":           changeRollout,
+	"Host.kubeletConfiguration":  changeRollout,
 	"Host.containerd":            changeRuntime,
-	"Host.group":                 changeGroup,
+	"Host.group":                 changeApply,
 	"Spec.hostsFrom":             "Yes. apply joins the hosts that appear in the file. It never removes one that disappears.",
-	"Spec.groups":                changeGroup,
+	"Spec.groups":                changeApply,
 	"Group.labels":               changeNode,
 	"Group.taints":               changeNode,
-	"Group.kubeletArgs":          changeUpgrade,
-	"Group.kubeletConfiguration": changeUpgrade,
+	"Group.kubeletArgs":          changeRollout,
+	"Group.kubeletConfiguration": changeRollout,
 	"Group.containerd":           changeRuntime,
 	"Group.ssh":                  changeNextRun,
 	"Host.ssh":                   changeNextRun,

@@ -82,6 +82,9 @@ type Spec struct {
 	Alerts Alerts `json:"alerts,omitzero"`
 	// Settings that are merged, key by key, over the generated configuration of kubeadm.
 	Kubeadm Kubeadm `json:"kubeadm,omitempty"`
+	// Files that every master gets in /etc/kubernetes/master-files, such as an audit policy. The API server,
+	// the controller manager and the scheduler can read them if one of their flags points there. Default: none.
+	MasterFiles []MasterFile `json:"masterFiles,omitempty"`
 	// Marks a cluster that kubeadm made. ha-install adopt --from writes this section. Default: the cluster
 	// is one that ha-install made.
 	Adopted *Adoption `json:"adopted,omitempty"`

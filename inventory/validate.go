@@ -52,6 +52,7 @@ func validate(s *strictyaml.Source, c *Cluster) {
 	v.backup()
 	v.alerts()
 	v.raw()
+	v.masterFiles()
 	v.adoption()
 }
 

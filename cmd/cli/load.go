@@ -6,6 +6,7 @@ import (
 	"io/fs"
 	"path/filepath"
 	"slices"
+	"strings"
 
 	"github.com/spf13/cobra"
 
@@ -65,6 +66,9 @@ func loadWithFiles(c *cobra.Command, file string, change func(*session.Session) 
 	}
 	issues, err := usertext.Cancelable(c.Context(), func() ([]inventory.Issue, error) {
 		absent, wrong := inputs.CheckFiles(s)
+		if purpose == toRepair { // the masters and their backups have these
+			absent = slices.DeleteFunc(absent, func(i inventory.Issue) bool { return strings.HasPrefix(i.Path, "spec.masterFiles[") })
+		}
 		return append(absent, wrong...), nil
 	})
 	if err != nil {

@@ -6,7 +6,6 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/ha-install/ha-install/cmd/cli"
-	"github.com/ha-install/ha-install/cmd/cli/exitcode"
 	"github.com/ha-install/ha-install/cmd/verb/approval"
 	"github.com/ha-install/ha-install/cmd/view/progress"
 	"github.com/ha-install/ha-install/provision/run/session"
@@ -41,8 +40,8 @@ exits with the same code as apply.
 	c.Flags().BoolVarP(&flags.Verbose, "verbose", "v", false, "also show the content of new files, and completed steps")
 	addApplyOptions(c, &options)
 	c.RunE = func(c *cobra.Command, args []string) error {
-		if err := checkWorkloadFlags(options.Workloads); err != nil {
-			return &exitcode.UsageError{Err: err}
+		if err := checkApplyOptions(options); err != nil {
+			return err
 		}
 		cluster, base, err := cli.LoadToApply(c, args[0])
 		if err != nil {

@@ -143,6 +143,8 @@ Durations are in seconds, and their names end in "Seconds".
                kind, text, and the next command
   superseded   only if another inventory was applied after this one: at, by, command,
                and the differences
+  unapplied    only if the cluster lacks the inventory's version or settings: a
+               sentence that ends with the command
   causes       what explains the problems, the likeliest first: kind, host,
                component, text, lastWords, command, runOn (the host for the
                command), fixes (false if the command only shows more), note

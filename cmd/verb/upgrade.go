@@ -27,8 +27,7 @@ import (
 
 const upgradeHelp = `upgrade moves a running cluster to the inventory's version (spec.kubernetes.version),
 or to --to. Without a bundle it downloads that release. It upgrades one master at a time,
-and then the workers. It also applies changes under spec.kubeadm, and to the kubelets of
-groups and hosts, even if the version stays the same.
+and then the workers. Changed settings come along, as they do with "ha-install apply".
 
 If the version is several minors ahead, the masters pass the newest patch of each minor in
 turn, or the releases or bundles of --via. Workers wait for the last minor, unless they

@@ -64,6 +64,7 @@ func ownClusterConfiguration(c *inventory.Cluster, o Init) *v1beta4.ClusterConfi
 		doc.Scheduler.ExtraArgs = []v1beta4.Arg{{Name: "profiling", Value: "false"}}
 		addDefaults(c, doc)
 	}
+	mountMasterFiles(c, doc)
 	if c.Spec.Failover == inventory.FailoverFast {
 		shortenTimeouts(c, doc)
 	}

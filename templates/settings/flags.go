@@ -50,6 +50,12 @@ var successors = map[string]string{
 // inputFile matches the flags that name a file which the program reads at its start.
 var inputFile = regexp.MustCompile(`(file|config|^kubelet-(certificate-authority|client-certificate|client-key))$`)
 
+// NamesFile reports whether a flag's value is a file that its program needs to start.
+func NamesFile(arg inventory.Arg) bool {
+	name := strings.ReplaceAll(arg.Name, "_", "-")
+	return inputFile.MatchString(name) && name != "runtime-config" && name != "cloud-config" && arg.Value != "" // nothing reads the latter
+}
+
 // commonFlags checks the name and the value of each flag. Values are not quoted: some are secret.
 func commonFlags(c *component) {
 	for _, arg := range c.args {
@@ -64,7 +70,7 @@ func commonFlags(c *component) {
 				cmp.Or(successors[name], "check its spelling, or remove it"))
 		case kinds[kind].valid != nil && !kinds[kind].valid(arg.Value):
 			c.refuse(name, c.name+" cannot parse the value of "+name, "want "+kinds[kind].want)
-		case inputFile.MatchString(name) && name != "runtime-config" && arg.Value != "":
+		case NamesFile(arg):
 			c.mounted(arg)
 		}
 	}
@@ -75,7 +81,6 @@ func (c *component) mounted(arg inventory.Arg) {
 	_, ok := c.volumeOf(arg.Value)
 	switch {
 	case ok:
-	case arg.Name == "cloud-config": // nothing reads it
 	case arg.Name == "oidc-ca-file" && c.value("authentication-config") != "": // loginFlags reports it
 	case !slices.Contains(c.written, arg):
 		c.refuseAt(clusterField+"."+c.field+".extraVolumes", "this removes the volume with the installer's own files", "remove an empty list, and give your volumes other names")
@@ -84,7 +89,7 @@ func (c *component) mounted(arg inventory.Arg) {
 	default:
 		file := path.Join("/", arg.Value)
 		c.refuse(arg.Name, fmt.Sprintf("%s is not in the container of %s", file, c.name),
-			fmt.Sprintf("put it on every control plane node, and add to %s.extraVolumes: {name: own-%s, hostPath: %q, mountPath: %[3]q, readOnly: true, pathType: File}", c.field, arg.Name, file))
+			"list it in spec.masterFiles, and write "+inventory.MasterFilesDir+"/"+path.Base(file)+" here")
 	}
 }
 

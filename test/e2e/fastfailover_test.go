@@ -18,7 +18,6 @@ func fastFailover(t *testing.T) {
 		t.Helper()
 		ps := startProbes(t, kubeconfigOf(t, path), asTheyAre)
 		ha(t, "apply", "--yes", path).want(t, 0)
-		ha(t, "upgrade", "--yes", path).want(t, 0)
 		ps.unnoticed(t, "a change of spec.failover")
 		const flags = `cat /proc/[0-9]*/cmdline 2>/dev/null | tr '\0' '\n' | grep -E '^--(election-timeout|leader-elect-lease-duration|etcd-readycheck-timeout)='; :`
 		for host, running := range onEach(t, masters, flags) {

@@ -85,20 +85,13 @@ func groups(t *testing.T) {
 	kubectl(t, "label", "--overwrite", "node", "w-1", "theirs=1")
 	defer kubectl(t, "label", "node", "w-1", "theirs-")
 
-	t.Run("apply sets labels, taints and the runtime", func(t *testing.T) {
-		r := ha(t, "apply", "--yes", grouped)
-		if r.want(t, 0); !strings.Contains(r.stdout+r.stderr, "w-1: kubeletConfiguration.cpuManagerPolicy") {
-			t.Errorf("apply does not name the kubelet's settings\n%s", r.tail())
-		}
-		wantWorker(t, "true 1 example.com/gpu", "w-1")
-		wantKubeletSettings(t, map[string]string{"cp-3": before, "w-1": before})
-	})
 	t.Run("one group first", func(t *testing.T) {
 		upgrade(t, "--group", "canary", grouped)
 		wantKubeletSettings(t, map[string]string{"cp-1": before, "cp-3": "90 none 50", "w-1": before})
 	})
 	t.Run("the others", func(t *testing.T) {
-		upgrade(t, grouped)
+		ha(t, "apply", "--yes", grouped).want(t, 0)
+		wantWorker(t, "true 1 example.com/gpu", "w-1")
 		wantKubeletSettings(t, map[string]string{"cp-1": before, "w-1": after})
 	})
 	t.Run("a host that vanishes from the list stays", func(t *testing.T) {

@@ -3,10 +3,13 @@
 package e2e
 
 import (
+	"os"
+	"path/filepath"
 	"strings"
 	"testing"
 	"time"
 
+	"github.com/ha-install/ha-install/inventory"
 	"github.com/ha-install/ha-install/templates/fields"
 	"github.com/ha-install/ha-install/test/lab"
 )
@@ -14,12 +17,20 @@ import (
 // settings rolls out new kubeadm settings and then reverts them. Clients must notice neither.
 func settings(t *testing.T) {
 	plain := writeInventory(t, nil, nil)
+	const policy = inventory.MasterFilesDir + "/policy.yaml"
+	source := filepath.Join(t.TempDir(), "policy.yaml")
+	if err := os.WriteFile(source, []byte("apiVersion: audit.k8s.io/v1\nkind: Policy\nrules: [{level: Metadata}]\n"), 0o600); err != nil {
+		t.Fatal(err)
+	}
 	changed := writeInventory(t, nil, func(d document) {
+		d.spec()["masterFiles"] = []any{map[string]any{"source": source}}
 		own, _ := d.spec()["kubeadm"].(map[string]any)
 		d.spec()["kubeadm"] = fields.Merge(map[string]any{
 			"clusterConfiguration": map[string]any{"apiServer": map[string]any{
-				"certSANs":  []any{"api.example.com"},
-				"extraArgs": []any{map[string]any{"name": "max-requests-inflight", "value": "800"}},
+				"certSANs": []any{"api.example.com"},
+				"extraArgs": []any{
+					map[string]any{"name": "max-requests-inflight", "value": "800"}, map[string]any{"name": "audit-policy-file", "value": policy},
+				},
 			}},
 			"kubeletConfiguration": map[string]any{ // a kubelet cannot simply restart with a new cpuManagerPolicy
 				"maxPods": 200, "cpuManagerPolicy": "static", "kubeReserved": map[string]any{"cpu": "200m"},
@@ -30,16 +41,14 @@ func settings(t *testing.T) {
 	awaitFaultless(t, plain, 0)
 	ids, nodes := memberIDs(t, masters), append([]string{"w-1"}, masters...)
 	kubeconfig := kubeconfigOf(t, plain)
-	t.Run("apply names them", func(t *testing.T) {
-		onlyRecorded(t, "an apply", func() {
-			r := ha(t, "apply", "--yes", changed)
-			r.want(t, 0)
-			for _, text := range []string{"apiServer.certSANs[api.example.com]", "maxPods", "minSyncPeriod", "ha-install upgrade INVENTORY applies them"} {
-				if !strings.Contains(r.stdout, text) {
-					t.Errorf("apply does not say %q\n%s", text, r.tail())
-				}
+	t.Run("plan shows them", func(t *testing.T) {
+		r := ha(t, "plan", changed)
+		r.want(t, 2)
+		for _, text := range []string{"also for api.example.com", "maxPods", "kube-proxy", policy} {
+			if !strings.Contains(r.stdout, text) {
+				t.Errorf("plan does not say %q\n%s", text, r.tail())
 			}
-		})
+		}
 	})
 	for _, turn := range []struct {
 		what, inventory string
@@ -50,7 +59,7 @@ func settings(t *testing.T) {
 	} {
 		t.Run(turn.what, func(t *testing.T) {
 			ps := startProbes(t, kubeconfig, asTheyAre)
-			r := ha(t, "upgrade", "--yes", "-o", "json", turn.inventory)
+			r := ha(t, "apply", "--yes", "-o", "json", turn.inventory)
 			ps.unnoticed(t, turn.what)
 			r.want(t, 0)
 			t.Logf("%s: %s", turn.what, r.took.Round(100*time.Millisecond))
@@ -66,6 +75,7 @@ func settings(t *testing.T) {
 					}
 				}
 			}
+			ha(t, "plan", turn.inventory).want(t, 0)
 			nothingLeft(t, turn.inventory)
 		})
 	}

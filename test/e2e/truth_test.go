@@ -3,10 +3,13 @@
 package e2e
 
 import (
+	"os"
+	"path/filepath"
 	"strings"
 	"testing"
 	"time"
 
+	"github.com/ha-install/ha-install/inventory"
 	"github.com/ha-install/ha-install/templates/fields"
 )
 
@@ -102,7 +105,7 @@ func changedFlag(t *testing.T) {
 	awaitFaultless(t, plain, time.Minute)
 	rejectAllPods(t, plain)
 	for _, turn := range []struct{ inventory, value string }{{changed, "90"}, {plain, "30"}} {
-		if r := ha(t, "plan", turn.inventory); !strings.Contains(r.stdout+r.stderr, "extraArgs["+flag+"]") {
+		if r := ha(t, "plan", turn.inventory); r.code != 2 || !strings.Contains(r.stdout, flag) {
 			t.Errorf("plan does not show the flag that will be %s\n%s", turn.value, r.tail())
 		}
 		ps := startProbes(t, kubeconfigOf(t, plain), asTheyAre)
@@ -114,10 +117,24 @@ func changedFlag(t *testing.T) {
 	}
 }
 
-// rejectedSetting rolls out a flag that passes validation, and with which no API server starts.
+// rejectedSetting rolls out a file with which no API server starts. A flag without its file restarts nothing.
 func rejectedSetting(t *testing.T) {
 	const flag = "audit-webhook-config-file"
-	wantReverted(t, withAPIServerFlag(t, flag, "/etc/kubernetes/apiserver/missing.yaml"), "kube-apiserver keeps crashing", "missing.yaml")
+	ha(t, "apply", "--yes", withAPIServerFlag(t, flag, "/etc/kubernetes/apiserver/missing.yaml")).want(t, 3, "missing.yaml", "cp-1, cp-2, cp-3")
+	source := filepath.Join(t.TempDir(), "broken.yaml")
+	if err := os.WriteFile(source, []byte("clusters: [\n"), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	broken := writeInventory(t, nil, func(d document) {
+		arg := map[string]any{"name": flag, "value": inventory.MasterFilesDir + "/broken.yaml"}
+		own, _ := d.spec()["kubeadm"].(map[string]any)
+		d.spec()["masterFiles"] = []any{map[string]any{"source": source}}
+		d.spec()["kubeadm"] = fields.Merge(own, map[string]any{
+			"clusterConfiguration": map[string]any{"apiServer": map[string]any{"extraArgs": []any{arg}}},
+		})
+	})
+	wantReverted(t, broken, "kube-apiserver keeps crashing", "broken.yaml")
+	onEach(t, masters, "test ! -e "+inventory.MasterFilesDir+"/broken.yaml")
 	wantRunningFlag(t, flag, "")
 }
 

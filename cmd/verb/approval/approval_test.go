@@ -93,3 +93,18 @@ func TestNobodyIsAskedWithoutATerminal(t *testing.T) {
 		t.Error("the test's own streams are taken for a terminal")
 	}
 }
+
+func TestAPlanShowsTheSameDiffOnce(t *testing.T) {
+	var plan session.Plan
+	for i, name := range []string{"cp-1", "cp-2", "cp-3"} {
+		diff := "@@ -" + name + " @@\n context\n+  - name: event-ttl\n"
+		plan.Steps = append(plan.Steps, phase.PlannedStep{
+			Phase: "upgrade", Host: name, Stage: i + 1, State: phase.ToChange, Changes: []phase.Change{{Kind: "file", Name: "manifests", Diff: diff}},
+		})
+	}
+	var out strings.Builder
+	renderPlan(&out, plan, false)
+	if strings.Count(out.String(), "event-ttl") != 1 || strings.Count(out.String(), "the same lines as above") != 2 {
+		t.Error(out.String())
+	}
+}

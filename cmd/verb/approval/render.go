@@ -37,7 +37,7 @@ func renderPlan(w io.Writer, p session.Plan, verbose bool) {
 	} else {
 		fmt.Fprintf(w, "plan for cluster %s, in this order:\n", p.Cluster)
 	}
-	for _, g := range grouped(p.Steps, verbose) {
+	for _, g := range grouped(withoutRepeats(p.Steps, verbose), verbose) {
 		if g.State == phase.AlreadyDone && !verbose {
 			continue
 		}
@@ -45,6 +45,36 @@ func renderPlan(w io.Writer, p session.Plan, verbose bool) {
 	}
 	renderRestarts(w, p.Steps)
 	fmt.Fprintf(w, "\n%s to change, %d not known yet, %d done already\n", steps(p.Count(phase.ToChange)), p.Count(phase.NotKnown), p.Count(phase.AlreadyDone))
+}
+
+// withoutRepeats shows each changed line of a diff once, because every master has the same in its own step.
+func withoutRepeats(steps []phase.PlannedStep, verbose bool) []phase.PlannedStep {
+	steps = slices.Clone(steps)
+	shown := map[string]bool{}
+	for i, s := range steps {
+		steps[i].Changes = slices.Clone(s.Changes)
+		for j, c := range s.Changes {
+			if verbose || c.Diff == "" || c.New || s.Parallel { // the steps of a parallel stage share their lines
+				continue
+			}
+			lines := changedLines(c.Diff)
+			if shown[lines] {
+				steps[i].Changes[j].Diff = "(the same lines as above)"
+			}
+			shown[lines] = true
+		}
+	}
+	return steps
+}
+
+func changedLines(diff string) string {
+	var changed strings.Builder
+	for line := range strings.Lines(diff) {
+		if line[0] == '+' || line[0] == '-' {
+			changed.WriteString(line)
+		}
+	}
+	return changed.String()
 }
 
 func steps(n int) string {
@@ -152,6 +182,9 @@ func ShowPlan(c *cobra.Command, plan session.Plan, flags progress.RunFlags) erro
 		}
 	} else {
 		renderPlan(c.OutOrStdout(), plan, flags.Verbose)
+		if plan.Unapplied != "" {
+			_, _ = fmt.Fprintln(c.OutOrStdout(), plan.Unapplied)
+		}
 	}
 	if err := plan.RequireNoneLeftOut(); err != nil {
 		return err

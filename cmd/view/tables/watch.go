@@ -71,6 +71,9 @@ func (v *StatusView) Show(st status.Status) error {
 	if err := render(&b, st); err != nil {
 		return err
 	}
+	if st.Unapplied != "" {
+		b.WriteString(st.Unapplied + "\n")
+	}
 	if v.inPlace {
 		v.remember(st)
 		return v.frame(b.String(), st)

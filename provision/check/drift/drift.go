@@ -1,4 +1,4 @@
-// Package drift finds the settings that a cluster still has although the inventory dropped them.
+// Package drift finds the settings in which a cluster differs from the inventory.
 // It names fields and leaves out their values, which may be secret.
 package drift
 
@@ -15,8 +15,8 @@ import (
 	"github.com/ha-install/ha-install/templates/kubeadm"
 )
 
-// ControlPlane returns the fields of a running ClusterConfiguration that an upgrade would change,
-// although the inventory does not set them.
+// ControlPlane returns the fields in which a ClusterConfiguration, or kubeadm's documents, differ from the inventory.
+// It leaves out those that only a migration changes, and names that a certificate must gain.
 func ControlPlane(c *inventory.Cluster, running []byte) ([]string, error) {
 	document, err := kubeadm.ClusterConfiguration(c, true)
 	if err != nil {
@@ -41,33 +41,13 @@ func ControlPlane(c *inventory.Cluster, running []byte) ([]string, error) {
 		delete(all, "etcd.local.imageTag")
 	}
 	paths := slices.DeleteFunc(slices.Sorted(maps.Keys(all)), func(path string) bool {
-		return reflect.DeepEqual(is[path], will[path]) || path == "controlPlaneEndpoint" // no upgrade changes that
+		return reflect.DeepEqual(is[path], will[path]) || path == "controlPlaneEndpoint" || strings.HasPrefix(path, "networking.")
 	})
-	paths = unset(paths, c.Spec.Kubeadm.ClusterConfiguration)
 	names, err := RemovedSANs(c, running)
 	for _, name := range names {
 		paths = append(paths, "apiServer.certSANs["+name+"]")
 	}
 	return paths, err
-}
-
-// Component is ControlPlane for the kubelet's or kube-proxy's configuration. own is the inventory's part of it.
-func Component(c *inventory.Cluster, group string, own map[string]any, running []byte) ([]string, error) {
-	changes, err := kubeadm.PendingChanges(c, group, running)
-	var paths []string
-	for _, change := range changes {
-		path, _, _ := strings.Cut(change, ": ")
-		paths = append(paths, path)
-	}
-	return unset(paths, own), err
-}
-
-// unset returns the paths that own does not set, as a whole or in part.
-func unset(paths []string, own map[string]any) []string {
-	set := slices.Collect(maps.Keys(flatten(own)))
-	return slices.DeleteFunc(paths, func(path string) bool {
-		return slices.ContainsFunc(set, func(s string) bool { return s == path || strings.HasPrefix(s, path+"[") })
-	})
 }
 
 // flatten returns a document's values by path, such as apiServer.extraArgs[profiling]. A list whose

@@ -16,6 +16,7 @@ import (
 	"github.com/ha-install/ha-install/provision/machine/diagnose"
 	"github.com/ha-install/ha-install/provision/machine/kubehost"
 	"github.com/ha-install/ha-install/provision/machine/kubeletflags"
+	"github.com/ha-install/ha-install/provision/machine/masterfiles"
 	"github.com/ha-install/ha-install/provision/remote/host"
 	"github.com/ha-install/ha-install/provision/remote/look"
 	"github.com/ha-install/ha-install/templates/kubeadm"
@@ -125,12 +126,22 @@ func (c *Configs) OnNode(ctx context.Context, h host.Reader, ih inventory.Host) 
 	}
 	flags, err := KubeletFlags(ctx, h, ih)
 	manifests, failed := Manifests(ctx, h, c.Cluster, ih, false)
-	return slices.Concat(all, flags, manifests), cmp.Or(err, failed)
+	files, unread := MasterFiles(ctx, h, nil)
+	return slices.Concat(all, flags, manifests, files), cmp.Or(err, failed, unread)
+}
+
+// MasterFiles finds the files of spec.masterFiles that somebody has changed on a master, unless to what wanted has.
+func MasterFiles(ctx context.Context, h host.Reader, wanted masterfiles.Index) (all []Finding, _ error) {
+	paths, err := masterfiles.Edited(ctx, h, wanted)
+	for _, file := range paths {
+		all = append(all, Finding{Where: file, Rest: []string{"it was edited there"}})
+	}
+	return all, err
 }
 
 // NoteEdits notes the questions of OnNode.
 func NoteEdits(q *look.Questions, ih inventory.Host) {
 	if q.Files = append(q.Files, kubehost.KubeletConfig); ih.Role == inventory.RoleControlPlane {
-		q.Paths, q.Files = append(q.Paths, SignsOfEdits()...), append(q.Files, kubeletflags.File)
+		q.Paths, q.Files = append(q.Paths, SignsOfEdits()...), append(q.Files, kubeletflags.File, masterfiles.IndexPath)
 	}
 }

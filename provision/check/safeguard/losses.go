@@ -79,7 +79,7 @@ func encryptsAlone(wanted wish, running []master) []loss {
 	l := loss{
 		what: "the cluster's Secrets",
 		why:  "a new master would encrypt Secrets, which API servers without --" + encryptionFlag + " cannot read",
-		run:  `add {name: ` + encryptionFlag + `, value: ""} to ` + inExtraArgs + " until all masters have joined; then remove it, and run ha-install upgrade INVENTORY",
+		run:  `add {name: ` + encryptionFlag + `, value: ""} to ` + inExtraArgs + " until all masters have joined; then remove it, and run ha-install apply INVENTORY",
 	}
 	for _, m := range running {
 		if wanted.flags[encryptionFlag] != "" && m.flags[encryptionFlag] == "" {

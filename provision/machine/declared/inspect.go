@@ -16,6 +16,7 @@ import (
 	"github.com/ha-install/ha-install/provision/machine/hostpkg"
 	"github.com/ha-install/ha-install/provision/machine/kubehost"
 	"github.com/ha-install/ha-install/provision/machine/layout"
+	"github.com/ha-install/ha-install/provision/machine/masterfiles"
 	"github.com/ha-install/ha-install/provision/machine/system"
 	"github.com/ha-install/ha-install/provision/remote/host"
 	"github.com/ha-install/ha-install/provision/software/distribution"
@@ -95,6 +96,11 @@ func identify(ctx context.Context, r host.Reader, h Host) (_ Host, found Found, 
 	if h.Role != inventory.RoleLoadBalancer {
 		config := read(templates.ContainerdConfigPath)
 		found.pause, found.noDropIns, found.flags = pauseImage.Find(config), HasNoDropIns(config), read(KubeletFlagsFile)
+	}
+	if h.Role == inventory.RoleControlPlane && len(h.Cluster.Spec.MasterFiles) > 0 {
+		var failed error
+		found.masterFiles, failed = masterfiles.Read(ctx, r)
+		err = cmp.Or(err, failed)
 	}
 	if h.Cluster.Balances(h.Host) {
 		found.link, _ = system.InterfaceOf(ctx, r, h.IP().String()) // another check reports a changed address

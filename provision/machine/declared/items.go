@@ -11,6 +11,7 @@ import (
 
 	"github.com/ha-install/ha-install/inventory"
 	"github.com/ha-install/ha-install/provision/machine/hostfiles"
+	"github.com/ha-install/ha-install/provision/machine/masterfiles"
 	"github.com/ha-install/ha-install/templates"
 )
 
@@ -49,6 +50,8 @@ type Found struct {
 	noDropIns bool   // the bundle decides that, too
 	flags     []byte // the kubelet's
 	record    string // see joinedFiles
+	// masterFiles is nil if it is not known which of the inventory's files a master has got.
+	masterFiles masterfiles.Index
 }
 
 // pauseImage matches that setting alone, because spec.containerd may name other images.
@@ -117,6 +120,11 @@ func (h Host) nodeItems(found Found) ([]Item, error) {
 	for _, f := range templates.KubeletDropIn(h.Host) {
 		if found.flags == nil || bytes.Contains(found.flags, []byte(path.Dir(f.Path))) { // else it awaits an upgrade
 			all = append(all, Item{Kind: FileKind, Name: f.Path, Vital: true, unit: unit, remedy: "run ha-install upgrade INVENTORY"})
+		}
+	}
+	for _, f := range h.Cluster.Spec.MasterFiles {
+		if h.Role == inventory.RoleControlPlane && (found.masterFiles == nil || found.masterFiles.Sum(f.Path()) != "") { // else it awaits its turn
+			all = append(all, Item{Kind: FileKind, Name: f.Path(), Vital: true, unit: unit})
 		}
 	}
 	if h.getsSoftware() {

@@ -47,7 +47,7 @@ func (st *Status) Evaluate() {
 			h.Renewal.Trouble = v.RenewalTrouble[h.Name]
 		}
 	}
-	st.Unfinished, st.Superseded = nil, seen.Found.Superseded
+	st.Unfinished, st.Superseded, st.Unapplied = nil, seen.Found.Superseded, seen.Found.Unapplied
 	for _, f := range seen.Found.Findings {
 		if f.State.Unfinished() {
 			st.Unfinished = append(st.Unfinished, Unfinished{f.State.String(), f.Text, f.Command.String(), f.Command})

@@ -41,6 +41,8 @@ type Status struct {
 	Unfinished []Unfinished `json:"unfinished,omitempty"`
 	// Superseded is set if this inventory was applied once, and another one after it.
 	Superseded *applied.Superseded `json:"superseded,omitempty"`
+	// Unapplied names the inventory's version or settings that the cluster lacks, and the command that brings them.
+	Unapplied string `json:"unapplied,omitempty"`
 	// Causes explain the Problems, the likeliest first. It may be empty although there are problems.
 	Causes []Cause `json:"causes"`
 	// Problems make the State DEGRADED at least; Warnings do not. A sentence each.

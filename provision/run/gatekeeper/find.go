@@ -38,6 +38,8 @@ type Found struct {
 	Applied     *applied.Record
 	HaveApplied []string // the masters that have it
 	Superseded  *applied.Superseded
+	// Unapplied names the inventory's version or settings that the cluster lacks, and the command that brings them.
+	Unapplied string
 	// Maintenance is the most recent record, and Absences are those of its entries that hold for this inventory.
 	Maintenance state.Maintenance
 	Absences    []state.Absence
@@ -92,7 +94,8 @@ func newFinder(c *inventory.Cluster, r Reading) *finder {
 // Find judges a reading. without are the hosts of the user's file that c lacks.
 func Find(c *inventory.Cluster, r Reading, without ...inventory.Host) Found {
 	f := newFinder(c, r)
-	f.Superseded = f.Applied.Superseded(applied.DocumentOf(c, without...))
+	given := applied.DocumentOf(c, without...)
+	f.Superseded = f.Applied.Superseded(given)
 	f.HaveApplied = f.where(func(h Host) bool { return h.applied != nil && h.applied.Serial == f.Applied.Serial })
 	f.restore()
 	f.upgrade()
@@ -112,6 +115,7 @@ func Find(c *inventory.Cluster, r Reading, without ...inventory.Host) Found {
 		f.strayHolds()
 		f.compare()
 		f.overtakenByReset()
+		f.unapplied(given)
 	} else if f.Note == nil {
 		f.missedByReset()
 	}

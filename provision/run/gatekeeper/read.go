@@ -23,6 +23,7 @@ import (
 	"github.com/ha-install/ha-install/provision/machine/keyring"
 	"github.com/ha-install/ha-install/provision/machine/kubehost"
 	"github.com/ha-install/ha-install/provision/machine/layout"
+	"github.com/ha-install/ha-install/provision/machine/masterfiles"
 	"github.com/ha-install/ha-install/provision/machine/system"
 	"github.com/ha-install/ha-install/provision/remote/host"
 	"github.com/ha-install/ha-install/provision/run/applied"
@@ -244,13 +245,13 @@ func ReadAPI(ctx context.Context, client *kube.Client) (*API, error) {
 	return &a, nil
 }
 
-// Archived returns a master's records for a backup's sealed archive, which earlier releases pass over. A
-// backup must not fail for one of them.
+// Archived returns a master's records and the inventory's files for a backup's sealed archive, where earlier releases
+// pass over them. A backup must not fail for one of them.
 func Archived(ctx context.Context, h state.FileReader) []templates.File {
 	paths := []string{state.RotationRecord.Path, state.EndpointRecord.Path, applied.File}
 	files := parallel.Map(paths, func(path string) templates.File {
 		content, _ := h.ReadFile(ctx, path)
 		return templates.File{Path: path, Mode: 0o600, Secret: true, Content: content}
 	})
-	return slices.DeleteFunc(files, func(f templates.File) bool { return len(f.Content) == 0 })
+	return slices.DeleteFunc(append(files, masterfiles.Held(ctx, h)...), func(f templates.File) bool { return len(f.Content) == 0 })
 }

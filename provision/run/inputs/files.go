@@ -28,6 +28,7 @@ func CheckFiles(s *session.Session) (absent, wrong []inventory.Issue) {
 	f.trust()
 	f.ca()
 	f.manifests()
+	f.masterFiles()
 	readEgress(s, f.add)
 	f.ssh("spec.ssh", s.Cluster.Spec.SSH)
 	for i, h := range s.Cluster.Spec.Hosts {

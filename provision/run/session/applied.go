@@ -40,10 +40,24 @@ func inventoryAfter(verb string, limited bool, given applied.Document, last *app
 	return nil
 }
 
+// rollsOut are the verbs that bring changed settings to running nodes. After the others, the record keeps the former ones.
+var rollsOut = []string{"apply", "upgrade", "upgrade finalize"}
+
+// Postpone notes that the running workflow leaves changed settings to another command. A plan ends with the text, and the
+// masters do not record those settings as applied. The empty text means that nothing is left.
+func (s *Session) Postpone(text string) { s.admission.postponed = text }
+
 // remember stores the applied inventory on the masters that lack it. Like the journal, it is no step of a plan.
 func (w Workflow) remember(ctx context.Context, s *Session, given applied.Document, without []inventory.Host) error {
 	a := s.Admission()
 	now := inventoryAfter(w.Verb, a.Limit != nil, given, a.Applied, without)
+	if now != nil && (s.admission.postponed != "" || !slices.Contains(rollsOut, w.Verb)) {
+		if a.Applied != nil {
+			now = now.WithSettingsOf(a.Applied.Inventory)
+		} else if s.admission.postponed != "" {
+			now = nil
+		}
+	}
 	if now == nil {
 		return nil
 	}

@@ -26,6 +26,7 @@ type admission struct {
 	outage       *Outage
 	finally      func(context.Context, *phase.Runner, error) error // see Session.Finally
 	finalPreview []phase.Stage
+	postponed    string                                               // see Session.Postpone
 	afterwards   map[string]func(context.Context, func(string), bool) // see Session.Afterwards
 	finished     bool                                                 // all steps have succeeded
 	hosts        map[string]gatekeeper.Host                           // as they were read

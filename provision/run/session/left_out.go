@@ -24,6 +24,13 @@ func (s *Session) AllowDropouts() {
 	s.LeaveOut(s.down)
 }
 
+// EndDropouts makes the next failure of a worker end the workflow. Those that are left out stay so.
+func (s *Session) EndDropouts() {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.maxLeftOut = 0
+}
+
 // ErrLeftOutByName is why a worker is left out that the operator named. It does not fail the run.
 var ErrLeftOutByName = errors.New("left out by --leave-out")
 

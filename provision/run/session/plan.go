@@ -43,6 +43,8 @@ type Plan struct {
 	Digest string `json:"digest"`
 	// Objects is set by a restore on the same masters. The digest leaves it out, because every write changes it.
 	Objects *ObjectChanges `json:"objects,omitempty"`
+	// Unapplied says which settings the run leaves to another command. The digest leaves it out, because it is no step.
+	Unapplied string `json:"unapplied,omitempty"`
 }
 
 // newPlan walks the stages of a workflow without changing anything. more returns the inputs
@@ -91,7 +93,7 @@ func (p Plan) whyLeftOut() map[string]error {
 }
 
 func (p Plan) digest() (string, error) {
-	p.Digest, p.Objects = "", nil
+	p.Digest, p.Objects, p.Unapplied = "", nil, ""
 	return fingerprintOf(p)
 }
 

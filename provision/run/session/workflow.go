@@ -211,7 +211,7 @@ func (w Workflow) planWith(ctx context.Context, s *Session, planner phase.Planne
 	stages = append(stages, view.admission.finalPreview...)
 	planner.Dropouts = view
 	p, err := newPlan(ctx, cmp.Or(job.Hosts, view).Cluster, job.Inputs, planner, stages)
-	p.Objects = objects
+	p.Objects, p.Unapplied = objects, view.admission.postponed
 	return p, err
 }
 

@@ -73,7 +73,7 @@ func readFormerFiles(ctx context.Context, h host.Reader, paths []string) (*forme
 		if err != nil {
 			return nil, err
 		}
-		former.files = append(former.files, host.File{Path: path, Mode: info.Mode.Perm(), Content: content})
+		former.files = append(former.files, host.File{Path: path, Mode: info.Mode.Perm(), Content: content, Secret: true})
 	}
 	return former, nil
 }

@@ -195,14 +195,14 @@ func encryptionInForce(carried *templates.Carried, files []templates.File) ([]by
 // SecretsOfBackup returns the secrets from a backup's keys. Anybody who knows a backup's recipient
 // can write such keys, so it takes only the files that lie on the inventory's volumes.
 func SecretsOfBackup(ctx context.Context, c *inventory.Cluster, ca *pki.CASet, encryption []byte, files []templates.File) (*Secrets, error) {
-	s := &Secrets{CA: ca, Encryption: encryption}
-	carried := templates.CarriedBy(c)
-	if carried == nil {
-		return s, nil
-	}
 	archive := archivedFiles{templates.EncryptionConfigPath: encryption}
 	for _, f := range files {
 		archive[f.Path] = f.Content
+	}
+	s := &Secrets{CA: ca, Encryption: encryption, archived: archive}
+	carried := templates.CarriedBy(c)
+	if carried == nil {
+		return s, nil
 	}
 	s.Carried, _ = readCarried(ctx, archive, carried) // reading a map cannot fail
 	inForce, err := encryptionInForce(carried, s.Carried)

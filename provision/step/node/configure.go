@@ -111,6 +111,15 @@ func (k *Kit) Declared(ctx context.Context, ih inventory.Host) (declared.Host, e
 
 // Files returns a node's connection and its rendered files, without the paths in except.
 func Files(ctx context.Context, k *Kit, ih inventory.Host, except ...string) (host.Host, []host.File, error) {
+	h, files, err := renderedFiles(ctx, k, ih, except)
+	if err != nil {
+		return nil, nil, err
+	}
+	listed, err := k.masterFilesOf(ctx, ih)
+	return h, append(files, listed...), err
+}
+
+func renderedFiles(ctx context.Context, k *Kit, ih inventory.Host, except []string) (host.Host, []host.File, error) {
 	h := k.On(ih.Name)
 	if k.Facts[ih.Name].Adopted {
 		rendered, err := k.fitToLinks(ctx, ih, h, adoptedFiles(k, ih))

@@ -165,6 +165,9 @@ func (k *Kit) ProbeImage() string {
 // part of the plan's format.
 func (k *Kit) PlanInputs() (values map[string]any, err error) {
 	values = k.SoftwareInputs("the bundle")
+	if contents := k.masterFileInputs(); contents != nil {
+		values["a file of spec.masterFiles"] = contents
+	}
 	for _, a := range k.Addons {
 		values["the addon "+a.Name] = a.Digest
 	}

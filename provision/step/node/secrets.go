@@ -46,6 +46,8 @@ type Secrets struct {
 	ownKeys []string
 	// retired are the former keys for Secrets that any master has kept.
 	retired []keyring.Key
+	// archived are all files of a backup's keys, by path.
+	archived archivedFiles
 }
 
 // Archive returns the secrets as the files of a backup.

@@ -11,6 +11,7 @@ import (
 	"github.com/ha-install/ha-install/provision/step/addons"
 	"github.com/ha-install/ha-install/provision/step/cordon"
 	"github.com/ha-install/ha-install/provision/step/node"
+	"github.com/ha-install/ha-install/provision/workflow/upgrade"
 	"github.com/ha-install/ha-install/templates/timing"
 )
 
@@ -18,11 +19,15 @@ import (
 type Options struct {
 	Consent   addons.Consent  // to what may be deleted
 	Workloads cordon.Patience // for the pods that leave a Node before it gets a taint
+	// Rollout is for changed settings. apply itself chooses the backup, and takes Workloads from above.
+	Rollout upgrade.Options
+	// Postponed, if set, gets the sentence that says which settings a run has left to another command.
+	Postponed func(string)
 }
 
 // Workflow converges the hosts on the inventory. It installs and verifies a cluster,
-// finishes an interrupted run, or changes nothing. It goes on without a few bad workers,
-// and names them in its error.
+// rolls out changed settings, finishes an interrupted run, or changes nothing. It goes on without
+// a few bad workers, and names them in its error.
 func Workflow(o Options) session.Workflow {
 	return session.Workflow{Verb: "apply", Open: func(ctx context.Context, s *session.Session) (session.Job, error) {
 		s.AllowDropouts()
@@ -31,28 +36,64 @@ func Workflow(o Options) session.Workflow {
 			return session.Job{}, err
 		}
 		missing, err := readOptional(ctx, k)
-		first := &opening{Kit: k}
+		first := newOpening(k, o, missing)
 		return session.Job{
 			Asks:         func(ctx context.Context, ih inventory.Host, q *look.Questions) { asks(ctx, k, ih, q) },
 			WarmUp:       first.warmUp,
 			Begin:        first.begin,
-			Safe:         func() bool { return first.urgent.joins || len(first.urgent.steps) > 0 },
+			Safe:         func() bool { return first.urgent.joins || len(first.urgent.steps) > 0 || first.settings.first != nil },
 			KeepsMasters: func() bool { return len(bareMasters(k)) == 0 },
-			Stages:       func() []phase.Stage { return first.urgent.before(ownStages(first, o, missing)) },
+			Stages:       first.stages,
+			Then:         first.runRest,
+			Preview:      first.previewRest,
 			Inputs:       k.PlanInputs,
 		}, err
 	}}
 }
 
-func ownStages(first *opening, o Options, missing unavailable) []phase.Stage {
-	k := first.Kit
-	switch limited := k.Admission().Limit != nil; {
+func (o *opening) stages() []phase.Stage {
+	if o.settings.first != nil {
+		return o.urgent.before(o.settings.first)
+	}
+	return o.urgent.before(ownStages(o))
+}
+
+// runRest rolls out the settings. After a rollout that went first, it begins anew, and runs apply's own steps.
+func (o *opening) runRest(ctx context.Context, run *phase.Runner) error {
+	if o.settings.first == nil {
+		return o.settings.run(ctx, run, run.Tally().Changed > 0)
+	}
+	ctx = phase.WithReadings(ctx)
+	if err := o.Readmit(ctx); err != nil {
+		return err
+	}
+	o.AllowDropouts()
+	next := newOpening(o.Kit, o.settings.options, o.missing)
+	if err := next.survey(ctx); err != nil {
+		return err
+	}
+	if err := run.Run(ctx, next.stages()); err != nil {
+		return err
+	}
+	return next.runRest(ctx, run)
+}
+
+func (o *opening) previewRest(ctx context.Context) ([]phase.Stage, error) {
+	if o.settings.first != nil {
+		return ownStages(o), nil
+	}
+	return o.settings.preview(ctx, len(o.urgent.steps) > 0 || len(where(o.Kit, o.Cluster.Nodes(), needsNode)) > 0)
+}
+
+func ownStages(first *opening) []phase.Stage {
+	k, o, missing := first.Kit, first.settings.options, first.missing
+	switch limited := k.Admission().Limit != nil && first.settings.first == nil; {
 	case limited && first.urgent.joins:
 		return joinOnly(k, missing.lacks).Step(notApplied(k))
 	case limited:
 		return phase.List{}.Step(notApplied(k))
 	}
-	in := install{Kit: k, lacks: missing.lacks, workloads: o.Workloads, decayed: first.decayed}
+	in := install{Kit: k, lacks: missing.lacks, workloads: o.Workloads, decayed: first.decayed, rollsOut: first.settings.due()}
 	var installAddons, reportAddons phase.List // only apply has them: a repair must neither wait for addons, nor remove any
 	if missing.addons == nil {                 // otherwise all addons would seem to be dropped
 		var consented phase.Check

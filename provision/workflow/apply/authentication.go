@@ -154,7 +154,7 @@ func (r authenticationReload) awaitReload(ctx context.Context, h host.Reader, f 
 		return err
 	}
 	if !bytes.Contains(manifest, []byte("--authentication-config="+f.Path)) {
-		phase.Tell(ctx, name+": the API server does not read "+f.Path+"; to change its flags, run ha-install upgrade INVENTORY")
+		phase.Tell(ctx, name+": the API server does not read "+f.Path+" with its present flags")
 		return nil
 	}
 	// A stopped API server may need the rest of the phase to start. The gate waits for it.

@@ -95,15 +95,15 @@ func TestAWorkerIsNotGivenTheFirstMastersResolver(t *testing.T) {
 		{"/run/systemd/resolve/resolv.conf", "maxPods: 110\nresolvConf: /run/systemd/resolve/resolv.conf\n"},
 	} {
 		fakeclock.Run(t, func(t *testing.T) {
-			w := scenario.NewWorld(t, c)
+			w, whole := scenario.NewWorld(t, c), scenario.WithoutCA(c)
+			if row.given != nil {
+				whole.Spec.Kubeadm.KubeletConfiguration = map[string]any{"resolvConf": row.given}
+			}
+			masters.Spec.Kubeadm = whole.Spec.Kubeadm
 			if _, err := scenario.ApplyAll(t.Context(), w, &masters, dirs[0], nil, nil); err != nil {
 				t.Fatal(err)
 			}
 			w.API.Set("configmaps", "kube-system", "kubelet-config", corev1.ConfigMap{Data: map[string]string{"kubelet": "maxPods: 110\nresolvConf: /run/systemd/resolve/resolv.conf\n"}})
-			whole := scenario.WithoutCA(c)
-			if row.given != nil {
-				whole.Spec.Kubeadm.KubeletConfiguration = map[string]any{"resolvConf": row.given}
-			}
 			if _, err := scenario.ApplyAll(t.Context(), w, whole, dirs[0], nil, nil); err != nil {
 				t.Fatal(err)
 			}

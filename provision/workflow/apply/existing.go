@@ -5,14 +5,11 @@ import (
 	"context"
 	"fmt"
 	"slices"
-	"strings"
 	"sync"
 	"time"
 
 	corev1 "k8s.io/api/core/v1"
-	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
-	"k8s.io/client-go/kubernetes"
 
 	"github.com/ha-install/ha-install/inventory"
 	"github.com/ha-install/ha-install/provision/base/failure"
@@ -26,7 +23,6 @@ import (
 	"github.com/ha-install/ha-install/provision/machine/kubeletflags"
 	"github.com/ha-install/ha-install/provision/machine/layout"
 	"github.com/ha-install/ha-install/provision/remote/host"
-	"github.com/ha-install/ha-install/provision/run/session"
 	"github.com/ha-install/ha-install/provision/step/decay"
 	"github.com/ha-install/ha-install/provision/step/node"
 	"github.com/ha-install/ha-install/provision/step/podnetwork"
@@ -48,6 +44,12 @@ type opening struct {
 	bypassLeft           bool // of a webhook, by a repair that was killed
 	urgent               repairs
 	decayed              map[string]decay.Finding
+	missing              unavailable
+	settings             rollout
+}
+
+func newOpening(k *node.Kit, o Options, missing unavailable) *opening {
+	return &opening{Kit: k, missing: missing, settings: rollout{Kit: k, options: o}}
 }
 
 // warmUp is for a slow link, where handshakes take longer than the survey that says whether they are needed.
@@ -74,6 +76,13 @@ func (o *opening) sample(ctx context.Context) {
 }
 
 func (o *opening) begin(ctx context.Context) error {
+	if err := o.survey(ctx); err != nil || o.urgent.joins {
+		return err
+	}
+	return o.settings.resume(ctx)
+}
+
+func (o *opening) survey(ctx context.Context) error {
 	if o.enough != nil {
 		defer forgetJoiners(o.Kit)
 		defer o.stop()
@@ -85,7 +94,10 @@ func (o *opening) begin(ctx context.Context) error {
 		}
 		o.sampling.Go(func() { o.bypassLeft = hasBypass(ctx, o.Kit) })
 		findDecay := surveyDecay(ctx, o.Kit)
-		nodes := surveyNodes(ctx, o.Kit)
+		findSettings := o.settings.survey(ctx)
+		nodes, noteRepairs := surveyNodes(ctx, o.Kit)
+		findSettings(nodes)
+		noteRepairs()
 		o.decayed = findDecay(nodes)
 		o.staleCordons = staleCordons(o.Kit, nodes)
 		o.sampling.Wait()
@@ -124,15 +136,16 @@ func connectClients(ctx context.Context, k *node.Kit) {
 
 // checkExistingCluster checks an established cluster before any change. It must be healthy,
 // its members must be on inventory hosts, and its immutable settings must match the inventory.
-func checkExistingCluster(k *node.Kit, migration Migration, more []phase.Check) phase.Phase {
-	drift := reportDrift(k)
-	if migration.AddsIPv6 { // it would advise an upgrade for what this run changes
-		drift.Run = func(context.Context) error { return nil }
+func checkExistingCluster(in install) phase.Phase {
+	k, migration := in.Kit, in.hooks.Migration
+	edits := reportEdits(k)
+	if migration.AddsIPv6 || in.rollsOut { // what this run changes would look like an edit
+		edits.Run = func(context.Context) error { return nil }
 	}
 	p := phase.Phase{Name: "agree", Gate: []phase.Check{
 		gate.QuorumWhileJoining(k.Session, "before any change"),
 		mastersStillMembers(k),
-		drift,
+		edits,
 		{Name: "the cluster's settings", Run: k.WithAPI(func(ctx context.Context, client *kube.Client) error {
 			if err := refuseRenamedNodes(ctx, k, client); err != nil {
 				return err
@@ -157,10 +170,7 @@ func checkExistingCluster(k *node.Kit, migration Migration, more []phase.Check) 
 			if err := cmp.Or(podnetwork.RefuseWhileAddingIPv6(cm.Annotations), node.RequireImmutableSettings(running, wanted)); err != nil {
 				return phase.Final(err)
 			}
-			if err := safeguard.BeforeApply(ctx, k.Session); err != nil {
-				return phase.Final(err)
-			}
-			return reportUnappliedSettings(ctx, k.Session, client)
+			return phase.Final(safeguard.BeforeApply(ctx, k.Session))
 		})},
 	}}
 	if _, bare := k.SplitByInService(k.Cluster.Nodes()); len(bare) > 0 {
@@ -169,7 +179,7 @@ func checkExistingCluster(k *node.Kit, migration Migration, more []phase.Check) 
 			p.Gate = append(p.Gate, endpoint.ExternalBalancerWorks(k.Session))
 		}
 	}
-	p.Gate = append(p.Gate, more...)
+	p.Gate = append(p.Gate, in.checks...)
 	return p
 }
 
@@ -226,44 +236,6 @@ func refuseRenamedNodes(ctx context.Context, k *node.Kit, client *kube.Client) e
 				})
 			}
 		}
-	}
-	return nil
-}
-
-// reportUnappliedSettings reports the inventory's kubeadm fields that the cluster lacks. This
-// is not an error, because replacing a master may be urgent.
-func reportUnappliedSettings(ctx context.Context, s *session.Session, client kubernetes.Interface) error {
-	own := s.Cluster.Spec.Kubeadm
-	var unmet []string
-	for _, m := range []struct {
-		node.ComponentConfig
-		path string
-		raw  map[string]any
-	}{
-		{node.ComponentConfig{ConfigMap: layout.KubeadmConfigMap, Key: layout.KubeadmConfigKey},
-			"spec.kubeadm.clusterConfiguration", own.ClusterConfiguration},
-		{node.KubeletConfigMap, "spec.kubeadm.kubeletConfiguration", own.KubeletConfiguration},
-		{node.KubeProxyConfigMap, "spec.kubeadm.kubeProxyConfiguration", own.KubeProxyConfiguration},
-	} {
-		if len(m.raw) == 0 {
-			continue
-		}
-		cm, err := client.CoreV1().ConfigMaps(metav1.NamespaceSystem).Get(ctx, m.ConfigMap, metav1.GetOptions{})
-		if apierrors.IsNotFound(err) { // a cluster may do without kube-proxy
-			continue
-		}
-		if err != nil {
-			return err
-		}
-		paths, err := kubeadm.Unmet(s.Cluster, m.path, m.raw, m.Group, []byte(cm.Data[m.Key]))
-		if err != nil {
-			phase.Tell(ctx, "settings of the inventory cannot be compared with the cluster's: "+err.Error())
-		}
-		unmet = append(unmet, paths...)
-	}
-	if len(unmet) > 0 {
-		phase.Tell(ctx, "the cluster runs without these settings of the inventory, and apply does not change them on existing nodes:\n  "+
-			strings.Join(unmet, "\n  ")+"\nha-install upgrade INVENTORY applies them, even without a version change, one master at a time")
 	}
 	return nil
 }

@@ -10,13 +10,13 @@ import (
 	"github.com/ha-install/ha-install/provision/machine/hostfiles"
 	"github.com/ha-install/ha-install/provision/machine/hostpkg"
 	"github.com/ha-install/ha-install/provision/machine/kubehost"
-	"github.com/ha-install/ha-install/provision/machine/kubeletflags"
 	"github.com/ha-install/ha-install/provision/machine/layout"
 	"github.com/ha-install/ha-install/provision/machine/staticpod"
 	"github.com/ha-install/ha-install/provision/remote/look"
 	"github.com/ha-install/ha-install/provision/step/controlplane"
 	"github.com/ha-install/ha-install/provision/step/node"
 	"github.com/ha-install/ha-install/provision/step/podnetwork"
+	"github.com/ha-install/ha-install/provision/workflow/upgrade"
 	"github.com/ha-install/ha-install/templates"
 )
 
@@ -46,8 +46,9 @@ func asks(ctx context.Context, k *node.Kit, ih inventory.Host, q *look.Questions
 	_, _ = podnetwork.ReadLinks(ctx, k.Cluster, q)
 	_, _ = declared.ReadLive(ctx, q, k.Cluster)
 	_, _ = hostfiles.OursBut(ctx, q, templates.EgressPatterns(), nil)
-	q.Files = append(q.Files, kubeletflags.File, kubeletflags.PendingFile, node.ClusterCAFile, certs.KubeletServer)
+	q.Files = append(q.Files, node.ClusterCAFile, certs.KubeletServer)
 	drift.NoteEdits(q, ih)
+	upgrade.NoteSettings(ctx, q, k.Cluster, ih)
 	if ih.Role == inventory.RoleControlPlane {
 		_, _ = staticpod.Read(ctx, q, ih)
 		_, _ = q.Query(ctx, "sh", "-c", controlplane.EtcdCommandScript)

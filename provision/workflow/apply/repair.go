@@ -21,12 +21,16 @@ import (
 // surveyNodesLimit keeps a broken cluster from delaying preflight for long.
 const surveyNodesLimit = 5 * time.Second
 
-// surveyNodes notes in k.Facts which nodes need a repair, so that a healthy cluster gets no steps
-// for it. If that cannot be read, every node gets the steps, and they look for themselves.
-// It returns the Nodes by name.
-func surveyNodes(ctx context.Context, k *node.Kit) map[string]*corev1.Node {
+// surveyNodes returns the Nodes by name. noteRepairs then notes in k.Facts which nodes need a repair, so that a healthy
+// cluster gets no steps for it. If that cannot be read, every node gets the steps, and they look for themselves.
+func surveyNodes(ctx context.Context, k *node.Kit) (nodes map[string]*corev1.Node, noteRepairs func()) {
 	running, _ := k.SplitByInService(k.Cluster.Nodes())
 	nodes, links, err := readNodes(ctx, k, running)
+	return nodes, func() { noteNodeRepairs(k, nodes, links, err) }
+}
+
+func noteNodeRepairs(k *node.Kit, nodes map[string]*corev1.Node, links map[string]podnetwork.Links, err error) {
+	running, _ := k.SplitByInService(k.Cluster.Nodes())
 	for _, ih := range running {
 		f := k.Facts[ih.Name]
 		f.RepairNode = err != nil || node.NeedsRepair(k.Cluster, ih, nodes[ih.Name])
@@ -35,7 +39,6 @@ func surveyNodes(ctx context.Context, k *node.Kit) map[string]*corev1.Node {
 			err != nil && slices.ContainsFunc(ih.Taints, func(t inventory.Taint) bool { return t.Effect == string(corev1.TaintEffectNoExecute) })
 		k.Facts[ih.Name] = f
 	}
-	return nodes
 }
 
 // readNodes asks the API and the hosts at the same time.

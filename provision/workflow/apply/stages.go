@@ -8,6 +8,7 @@ import (
 	"github.com/ha-install/ha-install/provision/base/phase"
 	"github.com/ha-install/ha-install/provision/check/endpoint"
 	"github.com/ha-install/ha-install/provision/check/preflight"
+	"github.com/ha-install/ha-install/provision/check/safeguard"
 	"github.com/ha-install/ha-install/provision/step/balancer"
 	"github.com/ha-install/ha-install/provision/step/controlplane"
 	"github.com/ha-install/ha-install/provision/step/cordon"
@@ -58,6 +59,7 @@ type install struct {
 	checks    []phase.Check // must pass before a running cluster is changed
 	workloads cordon.Patience
 	decayed   map[string]decay.Finding
+	rollsOut  bool // changed settings follow these steps
 }
 
 func (in install) stages() phase.List {
@@ -68,6 +70,7 @@ func (in install) stages() phase.List {
 	var dns podnetwork.DNSRollout
 	return phase.List{}.
 		Step(node.Preflight(k, preflight.Options{Balancers: true, AddsIPv6: in.hooks.Migration.AddsIPv6})).
+		Append(foreignFiles(k, in.rollsOut)...).
 		Append(in.checkAndMark()...).
 		Append(in.hooks.AfterMarking...).
 		Append(phase.Together(k.InParallel(c.Spec.Hosts, node.InstallSoftware), phase.One(node.EnsureSecrets(k)))).
@@ -113,6 +116,20 @@ func (in install) stages() phase.List {
 		Step(verifyPods(k, &dns))
 }
 
+// foreignFiles checks the masters that will start with the inventory's flags. Those that join an adopted cluster get such
+// files from the others.
+func foreignFiles(k *node.Kit, rollsOut bool) phase.List {
+	masters, bare := k.SplitByInService(k.Cluster.ControlPlanes())
+	if !rollsOut {
+		masters = nil
+	}
+	if !k.Cluster.IsAdopted() {
+		masters = append(masters, bare...)
+	}
+	check := phase.Phase{Name: "files", Gate: []phase.Check{safeguard.HaveForeignFiles(k.Session, masters)}}
+	return phase.List{}.StepWhen(len(masters) > 0 && len(safeguard.ForeignFiles(k.Cluster)) > 0, check)
+}
+
 func (in install) checkAndMark() phase.List {
 	firewalls, mark := node.OpenFirewalls(in.Kit), in.InParallel(in.Cluster.Spec.Hosts, node.MarkOwned)
 	if !in.Established {
@@ -120,7 +137,7 @@ func (in install) checkAndMark() phase.List {
 	}
 	return phase.List{}.
 		Append(firewalls...). // a closed one may be why the cluster is not healthy
-		Step(checkExistingCluster(in.Kit, in.hooks.Migration, in.checks)).
+		Step(checkExistingCluster(in)).
 		Append(mark)
 }
 

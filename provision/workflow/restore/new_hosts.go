@@ -84,6 +84,9 @@ func prepareNewHostsRestore(ctx context.Context, s *session.Session, o Options) 
 	if r.BackupSecrets, err = node.SecretsOfBackup(ctx, s.Cluster, keys.CA, keys.Encryption, keys.Carried); err != nil {
 		return nil, err
 	}
+	if _, err := r.MasterFiles(ctx); err != nil {
+		return nil, err
+	}
 	r.BackupSecrets.Identity, r.records = backup.IdentityIn(keys), rotationIn(keys)
 	r.BackupSecrets.OfTrial = m.Snapshot.Trial
 	if err := r.readOldCluster(ctx, keys.Encryption); err != nil {

@@ -55,7 +55,12 @@ func (u *clusterUpgrade) uploadConfig() phase.Phase {
 			pending, err := u.pendingFields(ctx, node.KubeletConfigMap)
 			return len(pending) == 0, err
 		},
-		Do: func(ctx context.Context) error { return u.runOnFirstMaster(ctx, stepConfig, uploadConfigScript) },
+		Do: func(ctx context.Context) error {
+			if err := u.keepKubeletConfig(ctx); err != nil {
+				return err
+			}
+			return u.runOnFirstMaster(ctx, stepConfig, uploadConfigScript)
+		},
 		Explain: func(ctx context.Context) ([]phase.Change, error) {
 			running, wanted, err := u.clusterConfigs(ctx)
 			if err != nil {
@@ -89,6 +94,9 @@ func (u *clusterUpgrade) addon(name string) phase.Phase {
 }
 
 func (u *clusterUpgrade) addonUpToDate(ctx context.Context, client *kube.Client, name string) (bool, error) {
+	if u.rollout != nil && (name != kube.KubeProxy || u.rollout.keepsProxy()) {
+		return true, nil
+	}
 	is, err := client.Addon(ctx, name)
 	if apierrors.IsNotFound(err) {
 		return true, nil
@@ -103,6 +111,9 @@ func (u *clusterUpgrade) addonUpToDate(ctx context.Context, client *kube.Client,
 		if stale, err := client.StaleProxies(ctx); stale || err != nil {
 			return false, err
 		}
+	}
+	if u.rollout != nil {
+		return true, nil
 	}
 	tag, err := u.addonTag(name)
 	if err != nil || tag != "" {

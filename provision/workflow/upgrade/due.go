@@ -23,6 +23,9 @@ func (u *clusterUpgrade) needsUpgrade(ctx context.Context, ih inventory.Host) (b
 
 // upToDate reports whether a node has nothing left to upgrade.
 func (u *clusterUpgrade) upToDate(ctx context.Context, ih inventory.Host) (bool, error) {
+	if u.rollout != nil {
+		return u.rollout.upToDate(ctx, ih)
+	}
 	if !u.nodes[ih.Name].atVersion(u.Cluster.Spec.Kubernetes.Version) || u.needsEtcdStep() && ih.Role == inventory.RoleControlPlane {
 		return false, nil
 	}
@@ -64,6 +67,9 @@ func (u *clusterUpgrade) differingBinaries(ctx context.Context, ih inventory.Hos
 			err = missing.NotInstalled()
 		}
 		return nil, err
+	}
+	if u.rollout != nil {
+		return nil, nil
 	}
 	all, err := u.ItemsOf(ctx, ih)
 	if err != nil {

@@ -12,6 +12,7 @@ import (
 	"github.com/ha-install/ha-install/provision/base/phase"
 	"github.com/ha-install/ha-install/provision/check/drift"
 	"github.com/ha-install/ha-install/provision/machine/kubehost"
+	"github.com/ha-install/ha-install/provision/machine/masterfiles"
 	"github.com/ha-install/ha-install/provision/remote/host"
 	"github.com/ha-install/ha-install/provision/run/session"
 	"github.com/ha-install/ha-install/templates/kubeadm"
@@ -29,11 +30,23 @@ func (u *clusterUpgrade) editsOf(ctx context.Context, ih inventory.Host) ([]drif
 		}
 		flags, err := drift.KubeletFlags(ctx, h, ih)
 		config, failed := u.editedKubeletConfig(ctx, h)
-		return slices.Concat(manifests, flags, config), cmp.Or(err, failed)
+		files, unread := u.editedMasterFiles(ctx, h)
+		return slices.Concat(manifests, flags, config, files), cmp.Or(err, failed, unread)
 	})
 }
 
+func (u *clusterUpgrade) editedMasterFiles(ctx context.Context, h host.Reader) ([]drift.Finding, error) {
+	files, err := u.MasterFiles(ctx)
+	if err != nil {
+		return nil, err
+	}
+	return drift.MasterFiles(ctx, h, masterfiles.IndexOf(files))
+}
+
 func (u *clusterUpgrade) editedKubeletConfig(ctx context.Context, h host.Reader) ([]drift.Finding, error) {
+	if u.rollout != nil { // see editsStay
+		return nil, nil
+	}
 	config, _ := h.ReadFile(ctx, kubehost.KubeletConfig) // a missing one has no edits
 	found := (&drift.Configs{Cluster: u.Cluster}).Beyond(kubehost.KubeletConfig, kubeadm.KubeletGroup, config)
 	if len(found) == 0 {
@@ -49,8 +62,8 @@ func (u *clusterUpgrade) editedKubeletConfig(ctx context.Context, h host.Reader)
 	return found, err
 }
 
-// mastersAgree refuses to overwrite manual edits on masters without consent. A master that is down is
-// written again all the same, since the edit may be why.
+// mastersAgree refuses to overwrite manual edits on masters without consent. upgrade writes a master that
+// is down all the same, since the edit may be why.
 func (u *clusterUpgrade) mastersAgree() phase.Check {
 	return phase.Check{Name: "the masters' manifests to agree with the inventory", Run: func(ctx context.Context) error {
 		found, err := session.Gather(ctx, u.Session, u.Cluster.ControlPlanes(), func(ctx context.Context, ih inventory.Host, _ host.Host) ([]drift.Finding, error) {
@@ -65,9 +78,9 @@ func (u *clusterUpgrade) mastersAgree() phase.Check {
 				switch due, err := u.needsUpgrade(ctx, ih); {
 				case err != nil:
 					return err
-				case u.AcceptConfig || u.nodes[ih.Name].controlPlaneErr != nil:
+				case u.AcceptConfig || u.nodes[ih.Name].controlPlaneErr != nil && u.rollout == nil:
 					phase.Tell(ctx, "will be overwritten on "+ih.Name+": "+f.String())
-				case due:
+				case due || u.nodes[ih.Name].controlPlaneErr != nil:
 					refused = append(refused, ih.Name+": "+f.String())
 				default:
 					phase.Tell(ctx, "left alone on "+ih.Name+": "+f.String())
@@ -78,8 +91,8 @@ func (u *clusterUpgrade) mastersAgree() phase.Check {
 			return nil
 		}
 		return phase.Final(&failure.ConflictError{
-			What: "masters were edited by hand, and the upgrade would undo that", Why: strings.Join(refused, "\n     "),
-			Run: "add those lines to the inventory; or ha-install upgrade --accept-config INVENTORY to overwrite the edits",
+			What: "masters were edited by hand, and this run would undo that", Why: strings.Join(refused, "\n     "),
+			Run: "add those lines to the inventory; or " + u.consentCommand() + " to overwrite the edits",
 		})
 	}}
 }

@@ -39,6 +39,9 @@ func (u *clusterUpgrade) importImages(ih inventory.Host) phase.Phase {
 
 // planEtcd rejects an etcd version that the members cannot reach, and plans the step.
 func (u *clusterUpgrade) planEtcd(ctx context.Context, leader string) error {
+	if u.rollout != nil {
+		return nil
+	}
 	target, err := u.targetEtcd(ctx)
 	if err != nil || target == "" {
 		return err

@@ -95,16 +95,11 @@ func TestOwnKubeletSettingsReachOnlyTheirNodes(t *testing.T) {
 		w.Host("w-1").Put(kubeletflags.File, file.Mode, strings.Replace(string(file.Content), "--node-ip", "--by-hand=1 --node-ip", 1))
 		expect(t, "a flag that somebody added", turnsOf(t, w, c, dirs[0], ""), "")
 
-		var told []string
-		if _, err := scenario.ApplyAll(t.Context(), w, scenario.WithoutCA(changed), dirs[0], nil, func(e phase.Event) {
-			if strings.Contains(e.Message, "cp-2, w-1: kubeletConfiguration.maxPods, kubeletArgs[v]") {
-				told = append(told, e.Message)
-			}
-		}); err != nil || len(told) == 0 {
-			t.Errorf("apply does not name the settings; error %v", err)
-		}
-		expect(t, "w-1 after apply", kubeletOf(w, "w-1"), "")
-		expect(t, "cp-2 after apply", kubeletOf(w, "cp-2"), firstTaint)
+		plan, err := scenario.PlanOf(t.Context(), t, w, scenario.WithoutCA(changed), dirs[0])
+		turns := slices.DeleteFunc(scenario.InState(plan, phase.ToChange), func(id string) bool { return !strings.HasSuffix(id, ": upgrade") })
+		expect(t, "apply's plan", fmt.Sprint(turns, err), "[cp-2: upgrade w-1: upgrade] <nil>")
+		expect(t, "w-1 before", kubeletOf(w, "w-1"), "")
+		expect(t, "cp-2 before", kubeletOf(w, "cp-2"), firstTaint)
 
 		expect(t, "new settings", turnsOf(t, w, changed, dirs[0], ""), "upgrade cp-2, upgrade w-1")
 		expect(t, "w-1", kubeletOf(w, "w-1"), "--by-hand=1 maxPods=60 --v=2")

@@ -17,10 +17,10 @@ import (
 	"github.com/ha-install/ha-install/provision/machine/kubehost"
 	"github.com/ha-install/ha-install/provision/machine/kubeletflags"
 	"github.com/ha-install/ha-install/provision/machine/layout"
+	"github.com/ha-install/ha-install/provision/machine/masterfiles"
 	"github.com/ha-install/ha-install/provision/machine/staticpod"
 	"github.com/ha-install/ha-install/provision/step/balancer"
 	"github.com/ha-install/ha-install/provision/step/controlplane"
-	"github.com/ha-install/ha-install/provision/step/node"
 	"github.com/ha-install/ha-install/templates"
 	"github.com/ha-install/ha-install/templates/kubeadm"
 	"github.com/ha-install/ha-install/templates/timing"
@@ -91,6 +91,13 @@ func (u *clusterUpgrade) revertible(ih inventory.Host) *controlplane.Revert {
 	if !u.Cluster.IsAdopted() {
 		also = append(also, templates.AuditPolicyPath, templates.AdmissionConfigPath, templates.AuthenticationPath)
 	}
+	files := u.nodes[ih.Name].masterFiles.Paths()
+	for _, f := range u.Cluster.Spec.MasterFiles {
+		files = append(files, f.Path())
+	}
+	if len(files) > 0 {
+		also = slices.Concat(also, []string{masterfiles.IndexPath}, slices.Compact(slices.Sorted(slices.Values(files))))
+	}
 	return &controlplane.Revert{Also: also}
 }
 
@@ -118,8 +125,14 @@ func (u *clusterUpgrade) replaceComponents(ctx context.Context, ih inventory.Hos
 	if err != nil {
 		return err
 	}
-	return controlplane.RunKubeadmStep(ctx, u.Kit, ih, stepUpgrade, upgradeMasterScript, kubeadm.Init{EtcdExisting: true},
-		u.stageDir(), ih.Name, layout.EtcdArgument(ih), layout.APIArgument(ih), runtime, u.unpinMode(ih))
+	files, err := u.MasterFiles(ctx)
+	if err != nil {
+		return err
+	}
+	return masterfiles.Change(ctx, u.On(ih.Name), files, func() error {
+		return controlplane.RunKubeadmStep(ctx, u.Kit, ih, stepUpgrade, upgradeMasterScript, kubeadm.Init{EtcdExisting: true},
+			u.stageDir(), ih.Name, layout.EtcdArgument(ih), layout.APIArgument(ih), runtime, u.unpinMode(ih))
+	})
 }
 
 // runsVersion checks the version that a master's API server reports and the images of its containers.
@@ -167,7 +180,7 @@ func (u *clusterUpgrade) explainMaster(ctx context.Context, ih inventory.Host) (
 	if err != nil {
 		return nil, err
 	}
-	explained, err := node.ExplainConfigure(ctx, u.Kit, ih)
+	explained, err := u.explainConfigure(ctx, ih)
 	if err != nil {
 		return nil, err
 	}
@@ -188,6 +201,12 @@ func (u *clusterUpgrade) explainMaster(ctx context.Context, ih inventory.Host) (
 			return nil, err
 		}
 		changes = append(changes, pending...)
+	} else {
+		files, err := u.pendingMasterFiles(ctx, u.On(ih.Name))
+		if err != nil {
+			return nil, err
+		}
+		changes = append(changes, files...)
 	}
 	d := quorum.Project(u.plannedEtcd(ctx), gate.MemberRestart(ih))
 	for _, component := range kube.Components {

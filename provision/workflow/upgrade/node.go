@@ -33,7 +33,7 @@ func (u *clusterUpgrade) reconfigureRuntime(ctx context.Context, ih inventory.Ho
 	if err := hostfiles.KeepCopy(ctx, h, kubehost.KubeletConfig); err != nil {
 		return "", err
 	}
-	if u.UsesOurKubelet(ih) { // the script reloads systemd
+	if u.UsesOurKubelet(ih) && u.rollout == nil { // the script reloads systemd
 		return "keep", hostfiles.Put(ctx, h, hostfiles.FromTemplates([]templates.File{templates.OurKubelet()}))
 	}
 	p := node.Configure(u.Kit, ih)
@@ -89,4 +89,12 @@ func versionChange(is, to string) string {
 		return to
 	}
 	return is + " -> " + to
+}
+
+// explainConfigure returns the plan's entries of reconfigureRuntime. apply has steps of its own for them.
+func (u *clusterUpgrade) explainConfigure(ctx context.Context, ih inventory.Host) ([]phase.Change, error) {
+	if u.rollout != nil {
+		return nil, nil
+	}
+	return node.ExplainConfigure(ctx, u.Kit, ih)
 }

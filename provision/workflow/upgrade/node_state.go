@@ -1,11 +1,15 @@
 package upgrade
 
-import "github.com/ha-install/ha-install/provision/kube"
+import (
+	"github.com/ha-install/ha-install/provision/kube"
+	"github.com/ha-install/ha-install/provision/machine/masterfiles"
+)
 
 // nodeUpgradeState is what runs on a node before an upgrade, or half way through one.
 type nodeUpgradeState struct {
 	manifests        map[string]string // masters only: image tags by component
 	emulator         string            // masters only: the release that runs, if manifests has the one that it emulates
+	masterFiles      masterfiles.Index // masters only
 	kubelet          string            // the version that the Node reports
 	cordoned         string            // the owner of our cordon, if any; see kube.Cordon
 	controlPlaneErr  error             // masters only: why the control plane is down

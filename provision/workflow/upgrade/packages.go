@@ -19,7 +19,7 @@ import (
 // ones from distribution updates are kept. With software from upstream, package updates are
 // left to the host's administrator.
 func (u *clusterUpgrade) olderPackages(ctx context.Context, ih inventory.Host) ([]bundle.Item, error) {
-	if u.Bundle == nil || u.Cluster.Spec.Software.Source == inventory.SourceUpstream {
+	if u.Bundle == nil || u.rollout != nil || u.Cluster.Spec.Software.Source == inventory.SourceUpstream {
 		return nil, nil
 	}
 	older, err := node.OlderPackages(ctx, u.Kit, ih)
@@ -33,7 +33,7 @@ func (u *clusterUpgrade) olderPackages(ctx context.Context, ih inventory.Host) (
 // upgradePackages upgrades a host's packages to the bundle's versions. A balancer releases the
 // VIP first, because the package restarts HAProxy.
 func (u *clusterUpgrade) upgradePackages(ih inventory.Host) phase.Phase {
-	if u.Facts[ih.Name].Adopted {
+	if u.Facts[ih.Name].Adopted && u.rollout == nil {
 		return u.ownPackages(ih, "packages", hostpkg.Install, "from the host's repositories")
 	}
 	p := phase.Phase{

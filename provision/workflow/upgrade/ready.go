@@ -15,6 +15,7 @@ import (
 	"github.com/ha-install/ha-install/provision/base/failure"
 	"github.com/ha-install/ha-install/provision/base/phase"
 	"github.com/ha-install/ha-install/provision/check/gate"
+	"github.com/ha-install/ha-install/provision/check/safeguard"
 	"github.com/ha-install/ha-install/provision/etcd"
 	"github.com/ha-install/ha-install/provision/etcd/quorum"
 	"github.com/ha-install/ha-install/provision/kube"
@@ -43,8 +44,15 @@ func (u *clusterUpgrade) ready() phase.Phase {
 		u.configAgrees(),
 		u.componentsAgree(),
 		u.mastersAgree(),
-		u.dnsUpgradable(),
-		u.noRemovedAPIsInUse(),
+		safeguard.HaveForeignFiles(u.Session, u.Cluster.ControlPlanes()),
+	}
+	if u.rollout != nil {
+		checks = append(checks, u.rollout.editsStay())
+	} else {
+		checks = append(checks, u.dnsUpgradable(), u.noRemovedAPIsInUse())
+	}
+	if u.rollout != nil && !u.rollout.hasSpareMaster() { // no master restarts
+		return phase.Phase{Name: "ready", Gate: checks, GateTimeout: timing.RestartTimeout}
 	}
 	if u.nodes[u.order[0].Name].partlyUpgraded(u.Cluster.Spec.Kubernetes.Version) {
 		checks = append(checks, gate.OtherMastersHealthy(u.Session, u.order[0]))
@@ -148,10 +156,10 @@ func (u *clusterUpgrade) configAgrees() phase.Check {
 		case edited:
 			return phase.Final(&failure.ConflictError{
 				What: "kubeadm-config in the cluster has settings that the inventory lacks",
-				Why:  "the upgrade would remove them:\n" + d,
-				Run:  "copy the settings to keep into spec.kubeadm.clusterConfiguration; or ha-install upgrade --accept-config INVENTORY to overwrite them",
+				Why:  "this run would remove them:\n" + d,
+				Run:  "copy the settings to keep into spec.kubeadm.clusterConfiguration; or " + u.consentCommand() + " to overwrite them",
 			})
-		default:
+		case !u.Planning(): // a plan shows it in its step
 			phase.Tell(ctx, "kubeadm-config will be updated from the inventory:\n"+d)
 		}
 		return nil
@@ -195,8 +203,9 @@ func (u *clusterUpgrade) componentsAgree() phase.Check {
 		}
 		return phase.Final(&failure.ConflictError{
 			What: "ConfigMaps in the cluster have settings that the inventory lacks",
-			Why:  "the upgrade would revert them:\n     " + strings.Join(edits, "\n     "),
-			Run:  "copy the settings to keep into spec.kubeadm.kubeletConfiguration or kubeProxyConfiguration; or ha-install upgrade --accept-config INVENTORY to overwrite them",
+			Why:  "this run would revert them:\n     " + strings.Join(edits, "\n     "),
+			Run: "copy the settings to keep into spec.kubeadm.kubeletConfiguration or kubeProxyConfiguration; or " +
+				u.consentCommand() + " to overwrite them",
 		})
 	})}
 }

@@ -28,9 +28,12 @@ func (u *clusterUpgrade) workAhead(ctx context.Context) (w rehearse.Work, err er
 	if u.Step == Back { // a repair, which nothing may block
 		return w, nil
 	}
-	w = rehearse.Work{MayLeaveOut: true, Drainer: u.drainer, Checks: []phase.Check{
+	w = rehearse.Work{MayLeaveOut: u.rollout == nil, Drainer: u.drainer, Checks: []phase.Check{
 		u.noneStranded(), u.runtimesFit(), u.storedVersionsStay(), controlplane.NoStrayManifests(u.Session),
 	}}
+	if u.rollout != nil { // the others are about a new version
+		w.Checks = []phase.Check{controlplane.NoStrayManifests(u.Session)}
+	}
 	if u.Step == Reversible { // its rollout judges the masters, and resumes with one that is down
 		w.Ready = inventory.HostNames(u.Remaining(u.Cluster.Workers()))
 		return w, nil

@@ -155,6 +155,9 @@ func supports(apiServer, kubelet string) bool {
 // waits reports whether a node is left to a later step. One that an earlier run began with is finished first.
 func (u *clusterUpgrade) waits(ih inventory.Host) bool {
 	n := u.nodes[ih.Name]
+	if u.rollout != nil { // another version waits for upgrade
+		return ih.Role == inventory.RoleWorker && n.kubelet != u.Cluster.Spec.Kubernetes.Version
+	}
 	return ih.Role == inventory.RoleWorker && u.canWait(n.kubelet) && !n.interrupted && n.cordoned != upgradeCordonOwner && !u.repairs(ih)
 }
 

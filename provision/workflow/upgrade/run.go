@@ -59,6 +59,7 @@ type clusterUpgrade struct {
 	// balancers are the dedicated balancer hosts, the VIP holder last.
 	balancers []inventory.Host
 	etcdStep  etcdStep
+	rollout   *Rollout      // nil unless apply runs the steps, for the settings alone
 	restarts  []phase.Stage // of Reversible and Back
 
 	// In an upgrade over several minors:
@@ -119,5 +120,9 @@ func (u *clusterUpgrade) changesMinor(ih inventory.Host) bool {
 
 // needsDrain reports whether the Node is drained before its upgrade.
 func (u *clusterUpgrade) needsDrain(ih inventory.Host) bool {
+	if u.rollout != nil {
+		d := u.rollout.nodes[ih.Name]
+		return u.nodes[ih.Name].staleCheckpoints && !u.waits(ih) && (len(d.changed) > 0 || d.interrupted || u.AcceptConfig)
+	}
 	return u.changesMinor(ih) && !u.StopsOnlyNode() || u.nodes[ih.Name].staleCheckpoints
 }

@@ -80,7 +80,21 @@ func (u *clusterUpgrade) pendingSettings(ctx context.Context, ih inventory.Host)
 	}
 	onMaster, err := u.pendingOnMaster(ctx, ih, h)
 	edits, failed := u.undoneEdits(ctx, ih)
-	return slices.Concat(pending, onMaster, edits), failure.OnHost(ih.Name, cmp.Or(err, failed))
+	files, unread := u.pendingMasterFiles(ctx, h)
+	return slices.Concat(pending, onMaster, files, edits), failure.OnHost(ih.Name, cmp.Or(err, failed, unread))
+}
+
+// pendingMasterFiles returns the changes of spec.masterFiles. Their content may be secret.
+func (u *clusterUpgrade) pendingMasterFiles(ctx context.Context, h host.Reader) (pending []phase.Change, _ error) {
+	paths, err := u.changedMasterFiles(ctx, h)
+	for _, path := range paths {
+		change := phase.Change{Kind: phase.ChangeFile, Name: path, Withheld: phase.WithheldSecret}
+		if !slices.ContainsFunc(u.Cluster.Spec.MasterFiles, func(f inventory.MasterFile) bool { return f.Path() == path }) {
+			change = phase.Change{Kind: phase.ChangeClean, Name: path, Text: "deleted: the inventory no longer has this file"}
+		}
+		pending = append(pending, change)
+	}
+	return pending, err
 }
 
 // pendingOnMaster returns what a master's certificate, manifests and processes lack.
@@ -235,11 +249,7 @@ func (u *clusterUpgrade) clusterConfigs(ctx context.Context) (running storedConf
 	if err != nil {
 		return running, "", fmt.Errorf("ConfigMap %s: %w", layout.KubeadmConfigMap, err)
 	}
-	for line := range strings.Lines(running.document) {
-		if v, ok := strings.CutPrefix(line, "kubernetesVersion: "); ok {
-			running.version = strings.TrimSpace(v)
-		}
-	}
+	running.version = versionIn([]byte(running.document))
 	running.comparable = string(is)
 	document, err := u.wantedConfig()
 	if err != nil {
@@ -247,4 +257,14 @@ func (u *clusterUpgrade) clusterConfigs(ctx context.Context) (running storedConf
 	}
 	want, err := kubeadm.ComparableConfiguration(document)
 	return running, string(want), err
+}
+
+// versionIn returns the release that a ClusterConfiguration names.
+func versionIn(document []byte) string {
+	for line := range strings.Lines(string(document)) {
+		if v, ok := strings.CutPrefix(line, "kubernetesVersion: "); ok {
+			return strings.TrimSpace(v)
+		}
+	}
+	return ""
 }

@@ -195,7 +195,6 @@ func TestFastFailoverReachesTheBalancersFirst(t *testing.T) {
 				t.Fatal(err)
 			}
 		}
-		scenario.MustUpgrade(t, w, fast, dirs[0])
 		for _, ih := range c.ControlPlanes() {
 			if text := string(w.Host(ih.Name).Files[kubehost.ManifestDir+"/kube-apiserver.yaml"].Content); !strings.Contains(text, "--etcd-readycheck-timeout=500ms") {
 				t.Errorf("%s's API server is started as %s", ih.Name, text)

@@ -19,7 +19,14 @@ const stagingRoot = layout.StateDir + "/staged"
 
 // stageDir holds the new binaries on a host until its upgrade, each under its final path.
 func (u *clusterUpgrade) stageDir() string {
-	return path.Join(stagingRoot, u.Cluster.Spec.Kubernetes.Version)
+	if u.rollout != nil {
+		return rolloutMark
+	}
+	return versionStageDir(u.Cluster)
+}
+
+func versionStageDir(c *inventory.Cluster) string {
+	return path.Join(stagingRoot, c.Spec.Kubernetes.Version)
 }
 
 // stageBinaries sends the new binaries to a host, beside the ones that run.

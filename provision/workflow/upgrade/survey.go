@@ -20,6 +20,7 @@ import (
 	"github.com/ha-install/ha-install/provision/kube"
 	"github.com/ha-install/ha-install/provision/machine/kubeletflags"
 	"github.com/ha-install/ha-install/provision/machine/layout"
+	"github.com/ha-install/ha-install/provision/machine/masterfiles"
 	"github.com/ha-install/ha-install/provision/machine/system"
 	"github.com/ha-install/ha-install/provision/remote/host"
 	"github.com/ha-install/ha-install/provision/run/gatekeeper"
@@ -121,6 +122,9 @@ func checkUpgradable(nodes []inventory.Host, facts map[string]node.HostFacts) er
 
 // checkVersionSkew rejects a downgrade, a skipped minor version, and a kubelet too far behind.
 func (u *clusterUpgrade) checkVersionSkew() error {
+	if u.rollout != nil {
+		return nil
+	}
 	to, err := release.Parse(u.Cluster.Spec.Kubernetes.Version)
 	if err != nil {
 		return err
@@ -201,6 +205,9 @@ func (u *clusterUpgrade) inspectNodes(ctx context.Context) (map[string]nodeUpgra
 			if s.inEtcdStep, err = system.Exists(ctx, h, layout.EtcdStepFile); err != nil {
 				return err
 			}
+			if s.masterFiles, err = masterfiles.Read(ctx, h); err != nil {
+				return err
+			}
 			s.manifests, s.controlPlaneErr = tags, gate.ComponentsRunning(u.Session, ih).Run(ctx)
 		}
 		mu.Lock()
@@ -244,6 +251,13 @@ func (u *clusterUpgrade) computeTargetID(ctx context.Context) (string, error) {
 	documents, err := u.Documents(ctx, u.Cluster.ControlPlanes()[0], kubeadm.Init{EtcdExisting: true})
 	if err != nil {
 		return "", err
+	}
+	files, err := u.MasterFiles(ctx)
+	if err != nil {
+		return "", err
+	}
+	for _, f := range files {
+		documents = slices.Concat(documents, f.Content)
 	}
 	sum := sha256.Sum256(documents)
 	return fmt.Sprintf("%s-%x", to, sum[:4]), nil

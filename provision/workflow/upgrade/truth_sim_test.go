@@ -12,8 +12,6 @@ import (
 	"github.com/ha-install/ha-install/inventory"
 	"github.com/ha-install/ha-install/provision/machine/kubehost"
 	"github.com/ha-install/ha-install/provision/machine/layout"
-	"github.com/ha-install/ha-install/provision/run/session"
-	"github.com/ha-install/ha-install/provision/workflow/apply"
 	"github.com/ha-install/ha-install/provision/workflow/members"
 	"github.com/ha-install/ha-install/provision/workflow/renew"
 	"github.com/ha-install/ha-install/provision/workflow/upgrade"
@@ -113,14 +111,17 @@ func TestAProcessThatKeepsItsOldFlagsFailsTheUpgrade(t *testing.T) {
 	})
 }
 
-// noticesOfPlan returns what `ha-install plan` says beside its steps.
-func noticesOfPlan(t *testing.T, w *sim.World, c *inventory.Cluster, dir string) (said string) {
+// planned returns the changes that `ha-install plan` shows.
+func planned(t *testing.T, w *sim.World, c *inventory.Cluster, dir string) (said string) {
 	t.Helper()
-	_, err := scenario.PlanBy(t.Context(), t, w, scenario.WithoutCA(c), dir, func(ctx context.Context, s *session.Session) (session.Plan, error) {
-		return apply.Workflow(apply.Options{}).Plan(ctx, s, func(text string) { said += text + "\n" })
-	})
+	plan, err := scenario.PlanOf(t.Context(), t, w, scenario.WithoutCA(c), dir)
 	if err != nil {
 		t.Fatal(err)
+	}
+	for _, step := range plan.Steps {
+		for _, change := range step.Changes {
+			said += step.ID() + ": " + change.Name + " " + change.Text + "\n" + change.Diff
+		}
 	}
 	return said
 }
@@ -144,37 +145,34 @@ func TestDriftIsShownAndRolledOut(t *testing.T) {
 		want     string
 		restarts int
 	}{
-		{"a flag of the user's", api("extraArgs", map[string]any{"name": "event-ttl", "value": "2h"}), nil, "apiServer.extraArgs[event-ttl]", 3},
-		{"a flag that replaced ours", api("extraArgs", map[string]any{"name": "audit-log-maxage", "value": "90"}), nil, "apiServer.extraArgs[audit-log-maxage]", 3},
-		{"a name of the certificate", api("certSANs", "api.example.com"), nil, "apiServer.certSANs[api.example.com]", 3},
-		{"a field of the kubelet", inventory.Kubeadm{KubeletConfiguration: map[string]any{"maxPods": 200}}, nil, "kubeletConfiguration.maxPods", len(c.Nodes())},
-		{"an audit policy that apply has replaced", inventory.Kubeadm{}, func(t *testing.T, w *sim.World) {
+		{"a flag of the user's", api("extraArgs", map[string]any{"name": "event-ttl", "value": "2h"}), nil, "-  - name: event-ttl", 3},
+		{"a flag that replaced ours", api("extraArgs", map[string]any{"name": "audit-log-maxage", "value": "90"}), nil, `-    value: "90"`, 3},
+		{"a name of the certificate", api("certSANs", "api.example.com"), nil, "no longer for api.example.com", 3},
+		{"a field of the kubelet", inventory.Kubeadm{KubeletConfiguration: map[string]any{"maxPods": 200}}, nil, "maxPods: 200, will be unset", len(c.Nodes())},
+		{"an audit policy that apply replaces", inventory.Kubeadm{}, func(t *testing.T, w *sim.World) {
 			w.Host("cp-2").Put(templates.AuditPolicyPath, 0o600, "an earlier policy")
 			if _, err := scenario.RenewAll(t.Context(), w, scenario.WithoutCA(c), renew.Options{All: true}, nil); err != nil { // its API server reads the file
 				t.Fatal(err)
 			}
-			if said := noticesOfPlan(t, w, c, dirs[0]); !strings.Contains(said, "cp-2: kube-apiserver runs with an earlier") {
-				t.Errorf("before apply, plan says:\n%s", said)
-			}
-			scenario.MustApply(t, w, scenario.WithoutCA(c), dirs[0])
-		}, "cp-2: kube-apiserver runs with an earlier " + templates.AuditPolicyPath, 1},
+		}, "cp-2: upgrade: kube-apiserver", 1},
 	} {
 		fakeclock.Run(t, func(t *testing.T) {
 			w := start.World(t, c)
 			scenario.MustUpgrade(t, w, with(row.had), dirs[0])
-			if said := noticesOfPlan(t, w, with(row.had), dirs[0]); strings.Contains(said, "upgrade") {
+			if said := planned(t, w, with(row.had), dirs[0]); said != "" {
 				t.Errorf("%s: without drift, plan says:\n%s", row.name, said)
 			}
 			if row.then != nil {
 				row.then(t, w)
 			}
-			if said := noticesOfPlan(t, w, c, dirs[0]); !strings.Contains(said, row.want) {
+			if said := planned(t, w, c, dirs[0]); !strings.Contains(said, row.want) {
 				t.Errorf("%s: plan does not say %q:\n%s", row.name, row.want, said)
 			}
-			if _, touched, err := timedUpgrade(t, w, c, dirs[0]); err != nil || len(touched) != row.restarts {
-				t.Errorf("%s: upgraded %q, error %v", row.name, touched, err)
+			changed, err := scenario.ApplyChanges(t.Context(), w, scenario.WithoutCA(c), dirs[0])
+			if turns := strings.Count(fmt.Sprint(changed), ": upgrade"); err != nil || turns != row.restarts {
+				t.Errorf("%s: apply changed %q, error %v", row.name, changed, err)
 			}
-			if _, touched, err := timedUpgrade(t, w, c, dirs[0]); err != nil || len(touched) > 0 || strings.Contains(noticesOfPlan(t, w, c, dirs[0]), "upgrade") {
+			if _, touched, err := timedUpgrade(t, w, c, dirs[0]); err != nil || len(touched) > 0 || planned(t, w, c, dirs[0]) != "" {
 				t.Errorf("%s: drift is left; upgraded %q, error %v", row.name, touched, err)
 			}
 		})

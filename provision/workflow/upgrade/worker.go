@@ -12,7 +12,6 @@ import (
 	"github.com/ha-install/ha-install/provision/machine/kubeletflags"
 	"github.com/ha-install/ha-install/provision/machine/layout"
 	"github.com/ha-install/ha-install/provision/step/controlplane"
-	"github.com/ha-install/ha-install/provision/step/node"
 	"github.com/ha-install/ha-install/templates/timing"
 )
 
@@ -35,7 +34,7 @@ func (u *clusterUpgrade) upgradeWorker(ih inventory.Host) phase.Phase {
 		if err != nil {
 			return nil, err
 		}
-		explained, err := node.ExplainConfigure(ctx, u.Kit, ih)
+		explained, err := u.explainConfigure(ctx, ih)
 		for _, item := range outdated {
 			explained = append(explained, phase.Change{Kind: phase.ChangeBinary, Name: item.Dest, Text: item.Version})
 		}

@@ -14,10 +14,17 @@ import (
 	"github.com/ha-install/ha-install/inventory"
 )
 
-// crashes reports whether a component's manifest has the text that Host.Rejects names for it.
+// crashes reports whether a component's manifest, or a file of the inventory that it names, has the text that
+// Host.Rejects names for it.
 func (h *Host) crashes(component string) bool {
 	text, set := h.Rejects[component]
-	return set && strings.Contains(string(h.Files[manifestsDir+component+".yaml"].Content), text)
+	if !set {
+		return false
+	}
+	manifest := string(h.Files[manifestsDir+component+".yaml"].Content)
+	return strings.Contains(manifest, text) || slices.ContainsFunc(h.under(inventory.MasterFilesDir), func(file string) bool {
+		return strings.Contains(manifest, file) && strings.Contains(string(h.Files[file].Content), text)
+	})
 }
 
 // container returns what runs for a component, or nil.

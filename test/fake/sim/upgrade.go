@@ -1,6 +1,7 @@
 package sim
 
 import (
+	"slices"
 	"strings"
 	"time"
 )
@@ -81,9 +82,14 @@ func (h *Host) renew() error {
 // besideSuffix is what new binaries are called beside the old ones.
 const besideSuffix = ".ha-install"
 
+// waiting returns the staged binaries. There are none unless staged is a directory.
+func (h *Host) waiting(staged string) []string {
+	return slices.DeleteFunc(h.under(staged), func(path string) bool { return path == staged })
+}
+
 // beside copies the staged binaries next to their destinations.
 func (h *Host) beside(staged string) error {
-	for _, path := range h.under(staged) {
+	for _, path := range h.waiting(staged) {
 		f := h.Files[path]
 		h.Put(strings.TrimPrefix(path, staged)+besideSuffix, f.Mode, string(f.Content))
 	}
@@ -92,7 +98,7 @@ func (h *Host) beside(staged string) error {
 
 // settle renames the staged binaries into place.
 func (h *Host) settle(staged string) error {
-	for _, path := range h.under(staged) {
+	for _, path := range h.waiting(staged) {
 		at := strings.TrimPrefix(path, staged)
 		f, ok := h.Files[at+besideSuffix]
 		if !ok {

@@ -152,7 +152,7 @@ func (c *evaluation) host(h facts.Host) {
 		c.problem("%s: %s defines a static pod a second time", h.Name, file)
 	}
 	for _, text := range h.Outdated {
-		c.warn("%s: %s; if that lasts, run ha-install upgrade INVENTORY", h.Name, text)
+		c.warn("%s: %s; if that lasts, run ha-install apply INVENTORY", h.Name, text)
 	}
 	for _, text := range h.Unchecked {
 		c.problem("%s: could not check %s", h.Name, text)

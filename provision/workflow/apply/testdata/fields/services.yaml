@@ -9,10 +9,11 @@ backup:
   copies:
     - {to: "s3://bucket/prefix", endpoint: "https://s3.example.com", region: eu-west-1, credentialsFile: s3-keys, caFile: pki/ca.crt}
     - {to: "masters:///var/backups/ha-install"}
+masterFiles: [{source: egress-selector.yaml, name: egress.yaml}]
 kubeadm:
   clusterConfiguration:
     apiServer:
-      extraArgs: [{name: egress-selector-config-file, value: /etc/kubernetes/egress/config.yaml}]
+      extraArgs: [{name: egress-selector-config-file, value: /etc/kubernetes/master-files/egress.yaml}]
       extraVolumes: [{name: egress, hostPath: /etc/kubernetes/egress, mountPath: /etc/kubernetes/egress, readOnly: true, pathType: DirectoryOrCreate}]
 authentication:
   jwt:
