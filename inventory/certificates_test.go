@@ -1,6 +1,10 @@
 package inventory
 
-import "testing"
+import (
+	"encoding/json"
+	"strings"
+	"testing"
+)
 
 func TestCertificates(t *testing.T) {
 	with := func(fields string) string { return "  certificates: {" + fields + "}\n  software:\n" }
@@ -9,8 +13,7 @@ func TestCertificates(t *testing.T) {
 		{name: "renewal", with: with("autoRenew: true")},
 		{name: "a window", with: with(`autoRenew: true, window: "Sat,Sun 22:00-04:00"`)},
 		{name: "turned off, with its window", with: with(`autoRenew: false, window: "02:00-05:00"`)},
-		{name: "a window alone", with: with(`window: "02:00-05:00"`),
-			want: `f:26:26: spec.certificates.window: has no effect without autoRenew; set spec.certificates.autoRenew to true`},
+		{name: "a window alone", with: with(`window: "02:00-05:00"`)},
 		{name: "a time zone", with: with(`autoRenew: true, window: "02:00-05:00 CET"`),
 			want: `f:26:43: spec.certificates.window: "02:00-05:00 CET" is no window; write "22:00-04:00" or "Sat,Sun 02:00-05:00"` + hint},
 		{name: "no time", with: with(`autoRenew: true, window: "22:00-25:00"`),
@@ -30,5 +33,24 @@ func TestCertificates(t *testing.T) {
 func TestInitAsksForRenewal(t *testing.T) {
 	if c := mustParse(t, "f", string(Example())); !c.Spec.Certificates.AutoRenew || c.CertificateLifetime() != 365*day {
 		t.Errorf("%+v, for %s", c.Spec.Certificates, c.CertificateLifetime())
+	}
+}
+
+func TestRenewalIsOnUnlessItIsTurnedOff(t *testing.T) {
+	for fields, want := range map[string]struct {
+		renews, byDefault bool
+		written           string
+	}{
+		"":                      {true, true, `{}`},
+		`window: "02:00-05:00"`: {true, true, `{"window":"02:00-05:00"}`},
+		"autoRenew: true":       {true, false, `{"autoRenew":true}`},
+		"autoRenew: false":      {false, false, `{"autoRenew":false}`},
+	} {
+		text := strings.Replace(string(Example()), "  certificates:\n    autoRenew: true\n", "  certificates: {"+fields+"}\n", 1)
+		c := mustParse(t, "f", text).Spec.Certificates
+		written, err := json.Marshal(c)
+		if err != nil || c.AutoRenew != want.renews || c.ByDefault() != want.byDefault || string(written) != want.written {
+			t.Errorf("%q: %+v is written as %s; %v", fields, c, written, err)
+		}
 	}
 }

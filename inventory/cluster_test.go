@@ -64,10 +64,11 @@ func TestDefaults(t *testing.T) {
 		Hosts:        spec.Hosts,
 		Network: Network{PodCIDR: "10.244.0.0/16", ServiceCIDR: "10.96.0.0/12", DNSDomain: "cluster.local",
 			CNI: CNI{Plugin: CNIFlannel, Backend: CNIBackendVXLAN}},
-		Software: Software{Source: SourceBundle, Bundle: "bundle.tar"},
-		Backup:   Backup{Schedule: "24h", Keep: 7, Log: true},
+		Software:     Software{Source: SourceBundle, Bundle: "bundle.tar"},
+		Backup:       Backup{Schedule: "24h", Keep: 7, Log: true},
+		Certificates: Certificates{AutoRenew: true},
 	}
-	if diff := cmp.Diff(want, spec, cmpopts.IgnoreUnexported(Backup{})); diff != "" {
+	if diff := cmp.Diff(want, spec, cmpopts.IgnoreUnexported(Backup{}, Certificates{})); diff != "" {
 		t.Errorf("(-want +got)\n%s", diff)
 	}
 	if got := spec.Hosts[0]; got.InternalAddress != "192.0.2.11" {

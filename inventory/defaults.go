@@ -62,6 +62,7 @@ func setDefaults(s *strictyaml.Source, c *Cluster) {
 	}
 	fill(s, "spec.software.source", &spec.Software.Source, software)
 	spec.Backup.setDefaults(s, c.IsAdopted())
+	spec.Certificates.setDefaults(s, c.IsAdopted())
 	for i := range spec.Hosts {
 		h := &spec.Hosts[i]
 		if h.Role == roleMaster {

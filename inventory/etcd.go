@@ -3,7 +3,8 @@ package inventory
 // Etcd configures the upkeep of etcd that the masters do by themselves.
 type Etcd struct {
 	// When the masters may defragment their etcd members, in UTC, such as "Sun 03:00-05:00". They take
-	// turns, and each restarts its API server for that. It needs three masters or more. Default: never.
+	// turns, and each restarts its API server for that. It needs three masters or more.
+	// Default: only when a database nears its quota.
 	DefragmentWindow string `json:"defragmentWindow,omitempty"`
 }
 

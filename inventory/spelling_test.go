@@ -20,7 +20,7 @@ func wantSameCluster(t *testing.T, name, plain, typed string) {
 	got, warnings, err := Parse("f", []byte(typed))
 	if err != nil || len(warnings) != len(expected) {
 		t.Errorf("%s: %s", name, report(warnings, err))
-	} else if diff := cmp.Diff(want, got, cmpopts.IgnoreUnexported(Cluster{}, Backup{})); diff != "" {
+	} else if diff := cmp.Diff(want, got, cmpopts.IgnoreUnexported(Cluster{}, Backup{}, Certificates{})); diff != "" {
 		t.Errorf("%s (-want +got):\n%s", name, diff)
 	}
 }

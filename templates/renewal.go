@@ -15,6 +15,8 @@ const (
 	RenewalTimer      = "hainstall-renew.timer"
 	RenewalService    = "hainstall-renew.service"
 	RenewalStatePath  = "/var/lib/ha-install/renewal-state.json" // result of the last run
+	// BallastPath reserves space for a repair. The timer makes the file, and a run that locks a full host deletes it.
+	BallastPath = "/var/lib/ha-install/ballast"
 
 	renewalLabelPath = systemdDir + RenewalService + ".d/15-ha-install-enterprise.conf"
 )
@@ -28,7 +30,7 @@ type RenewalConfig struct {
 	Window   string        `json:"window,omitempty"` // in UTC; see window.Parse
 	// NoRenewal means that the timer is there only to defragment. A file without it renews, as it always did.
 	NoRenewal        bool   `json:"noRenewal,omitempty"`
-	DefragmentWindow string `json:"defragmentWindow,omitempty"` // like Window; "" never defragments
+	DefragmentWindow string `json:"defragmentWindow,omitempty"` // like Window; "" defragments only near the quota
 }
 
 // NeedsRenewalTimer reports whether the inventory gives that timer anything to do.

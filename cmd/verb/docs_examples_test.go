@@ -57,8 +57,6 @@ func TestInventoriesInTheManualAreValid(t *testing.T) {
 				continue
 			case !strings.HasPrefix(version, "ha-install.io/"): // an object of Kubernetes
 				continue
-			case !strings.Contains(block, "autoRenew: true"):
-				t.Errorf("%s: whoever copies this inventory has an outage in a year; add autoRenew:\n%s", file, block)
 			}
 			text, err := yaml.Marshal(doc)
 			if err != nil {

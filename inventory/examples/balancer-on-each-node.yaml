@@ -10,8 +10,6 @@ spec:
   loadBalancer:
     mode: local
     dnsName: k8s.example.com # optional, for people: one record for each control plane host
-  certificates:
-    autoRenew: true # without it, the certificates expire after a year
   hosts:
     - {name: cp-1, address: 192.0.2.11, role: control-plane}
     - {name: cp-2, address: 198.51.100.12, role: control-plane}

@@ -11,8 +11,6 @@ spec:
     host: 192.0.2.10 # port 8443: the API servers themselves have 6443
   loadBalancer:
     mode: masters
-  certificates:
-    autoRenew: true # without it, the certificates expire after a year
   hosts:
     - {name: cp-1, address: 192.0.2.11, role: control-plane}
     - {name: cp-2, address: 192.0.2.12, role: control-plane}

@@ -26,8 +26,6 @@ spec:
       identityFiles: [~/.ssh/jump]
       hostKeys:
         - ssh-ed25519 AAAAC3NzaC1lZDI1NTE5AAAAIC5GlJnXFZmRCWJ4uEkuZLJ3zDmYPXLw9f4DqCtVQuQY
-  certificates:
-    autoRenew: true # without it, the certificates expire after a year
   hosts:
     - name: cp-1
       address: 10.0.0.11

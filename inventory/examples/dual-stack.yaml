@@ -10,8 +10,6 @@ spec:
     host: 192.0.2.10
   loadBalancer:
     mode: masters
-  certificates:
-    autoRenew: true # without it, the certificates expire after a year
   hosts:
     - {name: "cp-[1:3]", address: "192.0.2.[21:23]", ipv6Address: "2001:db8::[21:23]", role: control-plane}
     - {name: w-1, address: 192.0.2.31, ipv6Address: "2001:db8::31", role: worker}

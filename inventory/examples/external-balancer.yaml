@@ -11,8 +11,6 @@ spec:
     port: 443
   loadBalancer:
     mode: external
-  certificates:
-    autoRenew: true # without it, the certificates expire after a year
   hosts:
     - {name: cp-1, address: 192.0.2.11, role: control-plane}
     - {name: cp-2, address: 192.0.2.12, role: control-plane}

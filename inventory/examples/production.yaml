@@ -19,8 +19,6 @@ spec:
       address: jump.example.com
       user: jump
       identityFiles: [~/.ssh/jump]
-  certificates:
-    autoRenew: true # without it, the certificates expire after a year
   etcd:
     defragmentWindow: "Sun 03:00-05:00" # UTC
   hosts:

@@ -6,6 +6,7 @@ import (
 	"context"
 	"encoding/json"
 	"maps"
+	"os"
 	"slices"
 	"strings"
 	"testing"
@@ -23,9 +24,9 @@ const shortLifetime = 3 * time.Minute
 // three renewals. One master is off during the last two, and comes back after its certificates have expired.
 func renewingThemselves(t *testing.T) {
 	plain := writeInventory(t, nil, nil)
-	yearly := writeInventory(t, nil, func(d document) { d.spec()["certificates"] = map[string]any{"autoRenew": true} })
+	yearly := writeInventory(t, nil, renewingByDefault)
 	short := writeInventory(t, nil, func(d document) {
-		d.spec()["certificates"] = map[string]any{"autoRenew": true}
+		renewingByDefault(d)
 		section(section(d.spec(), "kubeadm"), "clusterConfiguration")["certificateValidityPeriod"] = shortLifetime.String()
 	})
 	awaitFaultless(t, plain, 3*time.Minute)
@@ -76,6 +77,52 @@ func renewingThemselves(t *testing.T) {
 	t.Logf("cp-3 came back with expired certificates, and served after %s", time.Since(on).Round(time.Second))
 	wantOneAtATime(t, slices.Concat(renewalsOn(t, "cp-1")[:1], renewalsOn(t, "cp-2")[:1], renewalsOn(t, "cp-3")[:1]))
 	t.Run("a year again, and off", func(t *testing.T) { endShortCertificates(t, yearly, plain) })
+}
+
+// turnRenewalOff keeps the masters' timers from repairing the certificates and alarms that tests break on purpose.
+// renewingByDefault undoes it.
+func turnRenewalOff(t *testing.T, path string) {
+	t.Helper()
+	text, err := os.ReadFile(path)
+	if err != nil || !strings.Contains(string(text), "\nspec:\n") {
+		t.Fatalf("%s has no spec: %v", path, err)
+	}
+	off := strings.Replace(string(text), "\nspec:\n", "\nspec:\n  certificates: {autoRenew: false}\n", 1)
+	if err := os.WriteFile(path, []byte(off), 0o644); err != nil {
+		t.Fatal(err)
+	}
+}
+
+func renewingByDefault(d document) { delete(d.spec(), "certificates") }
+
+// threeLifetimesAlone leaves a cluster alone whose only setting is a lifetime of minutes.
+func threeLifetimesAlone(t *testing.T) {
+	plain, yearly := writeInventory(t, nil, nil), writeInventory(t, nil, renewingByDefault)
+	short := writeInventory(t, nil, func(d document) {
+		renewingByDefault(d)
+		section(section(d.spec(), "kubeadm"), "clusterConfiguration")["certificateValidityPeriod"] = shortLifetime.String()
+	})
+	awaitFaultless(t, plain, 3*time.Minute)
+	kubeconfig := kubeconfigOf(t, plain)
+	ha(t, "apply", "--yes", short).want(t, 0)
+	nodes := strings.Fields(kubectl(t, "get", "nodes", "-o", "jsonpath={.items[*].metadata.name}"))
+	ends := func(file string) string { return "openssl x509 -noout -enddate -in " + file }
+	onEach(t, nodes, `[ "$(`+ends("/var/lib/kubelet/pki/kubelet.crt")+`)" = "$(`+ends("/etc/kubernetes/pki/ca.crt")+`)" ]`)
+
+	startWithShortCertificates(t, plain)
+	ps := startProbes(t, kubeconfig, asTheyAre, fewWrites)
+	onEach(t, masters, "systemctl start hainstall-renew.timer")
+	for range 3 {
+		time.Sleep(shortLifetime) // the API servers close their idle connections to the kubelets meanwhile
+		for _, node := range nodes {
+			pod := kubectl(t, "-n", "kube-system", "get", "pods", "-l", "k8s-app=kube-proxy", "--field-selector", "spec.nodeName="+node, "-o", "name")
+			kubectl(t, "-n", "kube-system", "logs", "--tail=1", strings.TrimSpace(pod))
+		}
+	}
+	ps.unnoticed(t, "three lifetimes")
+	controllersWork(t)
+	awaitRenewals(t, masters, 3, time.Second)
+	endShortCertificates(t, yearly, plain)
 }
 
 func section(parent map[string]any, key string) map[string]any {
@@ -209,7 +256,7 @@ func endShortCertificates(t *testing.T, yearly, plain string) {
 		}
 	}
 	applyBesideTimers(t, plain)
-	for host, left := range onEach(t, masters, "ls -d /etc/systemd/system/hainstall-renew.* /etc/ha-install/renewal.json 2>/dev/null; systemctl is-active hainstall-renew.timer; exit 0") {
+	for host, left := range onEach(t, masters, "ls -d /etc/systemd/system/hainstall-renew.* /etc/ha-install/renewal.json /var/lib/ha-install/ballast 2>/dev/null; systemctl is-active hainstall-renew.timer; exit 0") {
 		if strings.TrimSpace(left) != "inactive" {
 			t.Errorf("%s: left %q", host, left)
 		}

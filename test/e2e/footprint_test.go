@@ -64,7 +64,8 @@ func askHosts(hosts []string, script string) (map[string]string, error) {
 }
 
 // byTheTimers selects for find what the masters' backups and their log write at any time.
-const byTheTimers = `-path /var/lib/ha-install/backups -o -path '/var/lib/ha-install/*backup-state.json*' -o -path '/var/lib/ha-install/*log-state.json*'`
+const byTheTimers = `-path /var/lib/ha-install/backups -o -path '/var/lib/ha-install/*backup-state.json*' -o -path '/var/lib/ha-install/*log-state.json*'` +
+	` -o -path '/var/lib/ha-install/*renewal-state.json*' -o -path /var/lib/ha-install/ballast`
 
 // bareFootprint lists everything that an installer could change on a host: files (mode, size,
 // owner, mtime), units, kernel settings and addresses. It reads unit state from the links in

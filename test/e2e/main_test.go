@@ -185,6 +185,7 @@ func writeInventoryWith(t *testing.T, o lab.InventoryOptions, edit func(document
 	if err := theLab.WriteInventory(path, o); err != nil {
 		t.Fatal(err)
 	}
+	turnRenewalOff(t, path)
 	if edit == nil {
 		return reroute(t, path)
 	}

@@ -8,7 +8,6 @@ spec:
   endpoint: {host: 198.51.100.10}   # an unused address, for the API
   loadBalancer: {mode: masters}
   ssh: {user: admin}
-  certificates: {autoRenew: true}
   hosts:
     - name: cp-[1:3]
       address: 198.51.100.[21:23]

@@ -4,7 +4,9 @@ import "time"
 
 // RenewalState is the state file of a master's timer that renews its certificates, and defragments its etcd member.
 type RenewalState struct {
-	State                           // of the renewal
+	State // of the renewal
+	// FailingSince is the first of the runs that have all ended with Err.
+	FailingSince    time.Time       `json:"failingSince,omitzero"`
 	Defragmentation Defragmentation `json:"defragmentation,omitzero"`
 }
 

@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/ha-install/ha-install/inventory"
+	"github.com/ha-install/ha-install/provision/software/distribution"
 	"github.com/ha-install/ha-install/templates"
 )
 
@@ -124,7 +125,12 @@ func decideUnattended(all []checkedHost) (out []Finding) {
 	check(func(s checkedHost) bool { return s.cluster.Balances(s.host) && s.facts.AutoUpgrade },
 		"unattended upgrades can restart HAProxy and keepalived",
 		"give each host its own hour in the upgrade's timer; excluding both packages helps only if needrestart spares them too, as apply arranges on Ubuntu")
-	check(func(s checkedHost) bool { return s.is(inventory.RoleControlPlane) && s.facts.AutoReboot },
+	getsItsHour := func(s checkedHost) bool { // from apply
+		return !s.cluster.IsAdopted() && s.facts.OS.Family != nil && s.facts.OS.Format == distribution.Deb
+	}
+	check(func(s checkedHost) bool {
+		return s.is(inventory.RoleControlPlane) && s.facts.AutoReboot && !getsItsHour(s)
+	},
 		"unattended upgrades can reboot the host", "give each host its own hour for that, or turn automatic reboots off: two at once stop etcd")
 	return out
 }

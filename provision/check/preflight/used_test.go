@@ -10,6 +10,7 @@ import (
 	"github.com/ha-install/ha-install/inventory"
 	"github.com/ha-install/ha-install/provision/check/preflight/linkprobe"
 	"github.com/ha-install/ha-install/provision/machine/hostfacts"
+	"github.com/ha-install/ha-install/provision/software/distribution"
 )
 
 func TestUsedHosts(t *testing.T) {
@@ -78,6 +79,12 @@ func TestUnattendedUpgradesOfHostsThatStandInForEachOther(t *testing.T) {
 	}
 	if got := decideUnattended(all[1:]); len(got) != 0 {
 		t.Errorf("one balancer alone: %+v", got)
+	}
+	for format, want := range map[distribution.Format]int{distribution.Deb: 0, distribution.RPM: 3} { // apply gives the former their hours
+		all := checkedHosts(testCluster(), func(f *hostfacts.Facts) { f.AutoReboot, f.OS.Family = true, &distribution.Family{Format: format} })
+		if got := decideUnattended(all); len(got) != want {
+			t.Errorf("automatic reboots with %v: %+v", format, got)
+		}
 	}
 }
 

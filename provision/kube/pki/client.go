@@ -8,6 +8,7 @@ import (
 	"crypto/x509"
 	"crypto/x509/pkix"
 	"fmt"
+	"math"
 	"net"
 	"net/netip"
 	"strings"
@@ -16,6 +17,13 @@ import (
 	"k8s.io/client-go/util/keyutil"
 
 	"github.com/ha-install/ha-install/templates"
+)
+
+const (
+	// KubeletLifetime is that of the client certificates which the controller manager signs for kubelets.
+	KubeletLifetime = 365 * 24 * time.Hour
+	// AsLongAsTheCA is a lifetime that only the CA's own expiry ends.
+	AsLongAsTheCA time.Duration = math.MaxInt64
 )
 
 // ClientCertificate signs a certificate for a client of the API server: the
@@ -39,8 +47,8 @@ func (s *CASet) ClientCertificate(now time.Time, cn string, orgs []string, ttl t
 const nodeUser = "system:node:"
 
 // NodeCertificate signs a kubelet's key for serving under the Node's name and addresses, as Kubernetes'
-// kubelet-serving signer would. It is no login.
-func (s *CASet) NodeCertificate(now time.Time, node string, addresses []netip.Addr, key crypto.PublicKey, ttl time.Duration) ([]byte, error) {
+// kubelet-serving signer would. It is no login, and lasts as long as the CA.
+func (s *CASet) NodeCertificate(now time.Time, node string, addresses []netip.Addr, key crypto.PublicKey) ([]byte, error) {
 	var ips []net.IP
 	for _, address := range addresses {
 		ips = append(ips, address.AsSlice())
@@ -48,12 +56,17 @@ func (s *CASet) NodeCertificate(now time.Time, node string, addresses []netip.Ad
 	return s.sign(&x509.Certificate{
 		Subject:  pkix.Name{CommonName: nodeUser + node, Organization: []string{"system:nodes"}},
 		DNSNames: []string{node}, IPAddresses: ips, ExtKeyUsage: []x509.ExtKeyUsage{x509.ExtKeyUsageServerAuth},
-	}, key, now, ttl)
+	}, key, now, AsLongAsTheCA)
 }
 
 // SignedNode reports whether c is a NodeCertificate of this CA.
 func (s *CASet) SignedNode(c *x509.Certificate) bool {
 	return strings.HasPrefix(c.Subject.CommonName, nodeUser) && c.CheckSignatureFrom(s.ca.cert) == nil
+}
+
+// OutlastsNode reports whether c is a NodeCertificate of this CA that expires before the CA does.
+func (s *CASet) OutlastsNode(c *x509.Certificate) bool {
+	return s.SignedNode(c) && c.NotAfter.Before(s.ca.cert.NotAfter)
 }
 
 // sign completes a template, and signs it with the cluster's CA.

@@ -14,9 +14,10 @@ import (
 
 // Certificate is a row of the expiry table.
 type Certificate struct {
-	File     string    `json:"file"`
-	Subject  string    `json:"subject"` // common name
-	NotAfter time.Time `json:"notAfter"`
+	File      string    `json:"file"`
+	Subject   string    `json:"subject"` // common name
+	NotAfter  time.Time `json:"notAfter"`
+	NotBefore time.Time `json:"-"`
 }
 
 // Expiry lists the certificates in the files, soonest first. A file is PEM
@@ -59,7 +60,7 @@ func certificatesIn(name string, data []byte) ([]Certificate, error) {
 			return nil, fmt.Errorf("%s: no certificate in PEM", name)
 		}
 		for _, c := range certs {
-			rows = append(rows, Certificate{File: name, Subject: c.Subject.CommonName, NotAfter: c.NotAfter.UTC()})
+			rows = append(rows, Certificate{File: name, Subject: c.Subject.CommonName, NotAfter: c.NotAfter.UTC(), NotBefore: c.NotBefore.UTC()})
 		}
 	}
 	return rows, nil

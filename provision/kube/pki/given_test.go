@@ -109,7 +109,7 @@ func TestWhatAnIntermediateSignsVerifiesInTheClusterAndInTheCompany(t *testing.T
 	own := root.CA(t, "Cluster CA")
 	given := files{pki.CACert: own.Chain, pki.CAKey: own.KeyPEM}
 	set := must(given.load())
-	leaf := must(set.NodeCertificate(time.Now(), "w-1", []netip.Addr{netip.MustParseAddr("192.0.2.31")}, root.Key.Public(), time.Hour))
+	leaf := must(set.NodeCertificate(time.Now(), "w-1", []netip.Addr{netip.MustParseAddr("192.0.2.31")}, root.Key.Public()))
 	dir := t.TempDir()
 	for name, content := range (files{"leaf": leaf, "cluster": set.CAPEM(), "root": root.PEM(), "own": own.PEM()}) {
 		if err := os.WriteFile(filepath.Join(dir, name), content, 0o600); err != nil {

@@ -169,7 +169,11 @@ func (r *Rotation) Reissue(oldChain, oldKey []byte, now time.Time) (chain, key [
 		RawSubject: leaf.RawSubject, DNSNames: leaf.DNSNames, IPAddresses: leaf.IPAddresses, URIs: leaf.URIs,
 		KeyUsage: leaf.KeyUsage, ExtKeyUsage: leaf.ExtKeyUsage, BasicConstraintsValid: true,
 	}
-	s.next.limit(template, now, leaf.NotAfter.Sub(leaf.NotBefore)-backdate)
+	lifetime := leaf.NotAfter.Sub(leaf.NotBefore) - backdate
+	if strings.HasPrefix(leaf.Subject.CommonName, nodeUser) && !slices.Contains(leaf.ExtKeyUsage, x509.ExtKeyUsageClientAuth) {
+		lifetime = AsLongAsTheCA // see NodeCertificate
+	}
+	s.next.limit(template, now, lifetime)
 	chain, err = s.next.issue(template, public)
 	return append(chain, certPEM(s.bridge.Raw)...), key, err
 }

@@ -39,7 +39,7 @@ func rotations(t *testing.T) map[string]*Rotation {
 
 func TestAReissuedCertificateVerifiesAgainstEitherCA(t *testing.T) {
 	key := sets[1].etcd.key // any RSA key
-	old, err := sets[0].NodeCertificate(today, "cp-1", []netip.Addr{netip.MustParseAddr("198.51.100.21")}, key.Public(), 48*time.Hour)
+	old, err := sets[0].NodeCertificate(today, "cp-1", []netip.Addr{netip.MustParseAddr("198.51.100.21")}, key.Public())
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -55,7 +55,7 @@ func TestAReissuedCertificateVerifiesAgainstEitherCA(t *testing.T) {
 		if public, ok := pair.Leaf.PublicKey.(*rsa.PublicKey); !ok || public.Equal(key.Public()) {
 			t.Errorf("%s: want a new RSA key, got a %T", name, pair.Leaf.PublicKey)
 		}
-		if !pair.Leaf.NotAfter.Equal(today.Add(49*time.Hour)) || pair.Leaf.Subject.String() != "CN=system:node:cp-1,O=system:nodes" {
+		if !pair.Leaf.NotAfter.Equal(r.Next.ca.cert.NotAfter) || pair.Leaf.Subject.String() != "CN=system:node:cp-1,O=system:nodes" {
 			t.Errorf("%s: %s until %s", name, pair.Leaf.Subject, pair.Leaf.NotAfter)
 		}
 		for which, ca := range map[string][]byte{"old": sets[0].CAPEM(), "new": r.Next.CAPEM(), "both": r.Trust()} {
@@ -65,6 +65,22 @@ func TestAReissuedCertificateVerifiesAgainstEitherCA(t *testing.T) {
 		}
 		if verifyBothWays(t, text, sets[0].EtcdCAPEM()) == nil || verifyBothWays(t, old, r.Next.CAPEM()) == nil {
 			t.Errorf("%s: a certificate verifies against a CA that has nothing to do with it", name)
+		}
+	}
+}
+
+func TestAReissuedLoginKeepsItsLifetime(t *testing.T) {
+	old, key, err := sets[0].ClientCertificate(today, "system:node:cp-1", []string{"system:nodes"}, 48*time.Hour)
+	if err != nil {
+		t.Fatal(err)
+	}
+	for name, r := range rotations(t) {
+		text, _, err := r.Reissue(old, key, today.Add(time.Hour))
+		if err != nil {
+			t.Fatal(err)
+		}
+		if leaf, err := firstCertificate(text); err != nil || !leaf.NotAfter.Equal(today.Add(49*time.Hour)) {
+			t.Errorf("%s: %+v, %v", name, leaf, err)
 		}
 	}
 }

@@ -5,6 +5,7 @@ package certs
 import (
 	"path"
 	"strings"
+	"time"
 
 	"github.com/ha-install/ha-install/templates"
 )
@@ -95,3 +96,7 @@ func FilesFor(master, worker, balances bool) []File {
 	}
 	return files
 }
+
+// LoopbackLifetime is that of the certificate that an API server makes for itself when it starts, and keeps in
+// memory; see maxAge in k8s.io/apiserver's serving_with_loopback.go.
+const LoopbackLifetime = 3 * 365 * 24 * time.Hour

@@ -402,3 +402,23 @@ func TestOldJournalsAreRemoved(t *testing.T) {
 		t.Errorf("%d are left, from %s on", len(left), left[0].Name())
 	}
 }
+
+func TestTheLockGivesUpTheBallastOnlyOnAFullDisk(t *testing.T) {
+	all, _ := operators(t, 1)
+	h := all[0]
+	ballast := filepath.Join(filepath.Dir(h.lockDir), "ballast")
+	var disk syscall.Statfs_t
+	if err := errors.Join(os.MkdirAll(h.lockDir, 0o700), syscall.Statfs(h.lockDir, &disk)); err != nil {
+		t.Fatal(err)
+	}
+	// A sparse file can be larger than the free space.
+	for size, stays := range map[int64]bool{4096: true, int64(disk.Blocks) * int64(disk.Bsize): false} {
+		if err := errors.Join(os.WriteFile(ballast, nil, 0o600), os.Truncate(ballast, size)); err != nil {
+			t.Fatal(err)
+		}
+		awaitLock(t, h, fmt.Sprint("repair-", size)).Release()
+		if _, err := os.Stat(ballast); (err == nil) != stays {
+			t.Errorf("a ballast of %d bytes: %v", size, err)
+		}
+	}
+}

@@ -2,6 +2,7 @@ package applied
 
 import (
 	"os"
+	"strings"
 	"testing"
 
 	"github.com/ha-install/ha-install/inventory"
@@ -51,5 +52,22 @@ func TestTheRecordPrintsBackupsAsTheyWereLastWritten(t *testing.T) {
 		if got.Schedule != want.Schedule || got.IsOff() != want.IsOff() || got.ByDefault() != want.ByDefault() || got.Log != want.Log || got.Daily() != want.Daily() {
 			t.Errorf("%q is printed as\n%s", fields, printed)
 		}
+	}
+}
+
+// An earlier release wrote no section for either form.
+func TestTheDefaultOfRenewalChangesNoStoredInventory(t *testing.T) {
+	with := func(fields string) Document { return DocumentOf(clusters.WithCertificates(clusters.Prod(), fields)) }
+	before := with("")
+	if section, there := before.spec()["certificates"]; there {
+		t.Errorf("the default is written: %v", section)
+	}
+	r := stored(t, (*Record)(nil).Then(before, Run{}, ""))
+	if !r.Has(with("autoRenew: false")) || r.Has(with("autoRenew: true")) {
+		t.Errorf("the digests have changed: %+v", r)
+	}
+	printed, _, err := stored(t, r.Then(with("autoRenew: false"), Run{}, "")).Inventory.YAML()
+	if err != nil || !strings.Contains(string(printed), "autoRenew: false") {
+		t.Errorf("%v:\n%s", err, printed)
 	}
 }

@@ -86,8 +86,8 @@ func (d Document) WithBackupOf(other Document) Document {
 	return with
 }
 
-// Settle gives spec.backup the form in which earlier releases have hashed it into records and saved plans. They
-// wrote a schedule's default of keep, and never "log: false". It changes d.
+// Settle gives d the form in which earlier releases have hashed it into records and saved plans. They wrote a
+// schedule's default of keep, and never "log: false" or "autoRenew: false". It changes d.
 func (d Document) Settle() {
 	backup := object(d.spec()["backup"])
 	if schedule := backup["schedule"]; schedule != nil && schedule != inventory.ScheduleOff && backup["keep"] == nil {
@@ -95,6 +95,13 @@ func (d Document) Settle() {
 	}
 	if backup["log"] == false {
 		delete(backup, "log")
+	}
+	certificates := object(d.spec()["certificates"])
+	if certificates["autoRenew"] == false {
+		delete(certificates, "autoRenew")
+	}
+	if len(certificates) == 0 {
+		delete(d.spec(), "certificates")
 	}
 }
 

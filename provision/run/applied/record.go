@@ -76,8 +76,8 @@ func (r *Record) Then(d Document, run Run, release string) *Record {
 	if r == nil {
 		return &Record{Needs: Level, Release: release, Serial: 1, Run: run, Inventory: d}
 	}
-	sameBackups := reflect.DeepEqual(r.Inventory.spec()["backup"], d.spec()["backup"]) // the digest does not tell all apart
-	if r.Has(d) && sameBackups {
+	same := func(section string) bool { return reflect.DeepEqual(r.Inventory.spec()[section], d.spec()[section]) }
+	if r.Has(d) && same("backup") && same("certificates") { // the digest does not tell all apart; see Settle
 		return r
 	}
 	was, is := r.Inventory.digest(), d.digest()

@@ -24,12 +24,11 @@ import (
 //
 // A kubelet without a certificate makes itself a key and a self-signed one. We replace only that
 // certificate: the key stays on the host, one rename does it, and the kubelet reloads it without a
-// restart. serverTLSBootstrap would need a controller that approves each renewal.
+// restart. serverTLSBootstrap would need a controller that approves each renewal, and no timer
+// reaches the workers, so the certificate lasts as long as the CA. It is valid only for serving, and only as that host.
 
-// ServingCertLifetime is that of kubeadm's certificates.
-const ServingCertLifetime = 365 * 24 * time.Hour
-
-// ServingCertRule says which certificates to sign. One that somebody else has signed is never touched.
+// ServingCertRule says which certificates to sign. One that somebody else has signed is never touched, and one of ours
+// that ends before the CA is always signed again.
 type ServingCertRule struct {
 	Within time.Duration // those that expire within this time
 	// SelfSigned selects every certificate that the kubelet has made, too.
@@ -65,12 +64,15 @@ func sign(k *Kit, ih inventory.Host, rule ServingCertRule) phase.Phase {
 	change := phase.Change{Kind: phase.ChangeCertificate, Name: certs.KubeletServer, Text: "signed with the cluster's CA", Withheld: phase.WithheldGenerated}
 	done := func(ctx context.Context) (_ bool, err error) {
 		old, err = read(ctx, k.On(ih.Name))
-		return old == nil || !rule.selects(old, k.Secrets.CA.SignedNode(old), time.Now()), err
+		if old == nil {
+			return true, err
+		}
+		return !k.Secrets.CA.OutlastsNode(old) && !rule.selects(old, k.Secrets.CA.SignedNode(old), time.Now()), nil
 	}
 	return phase.Phase{
 		Name: "serving-certificate", Host: ih.Name, Done: done,
 		Do: func(ctx context.Context) error {
-			signed, err := k.Secrets.CA.NodeCertificate(time.Now(), ih.Name, ServingAddresses(ih), old.PublicKey, ServingCertLifetime)
+			signed, err := k.Secrets.CA.NodeCertificate(time.Now(), ih.Name, ServingAddresses(ih), old.PublicKey)
 			if err == nil {
 				_, err = k.On(ih.Name).Upload(ctx, host.File{Path: certs.KubeletServer, Mode: 0o644, Content: signed})
 			}

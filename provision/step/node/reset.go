@@ -64,7 +64,7 @@ func Unmark(k *Kit, ih inventory.Host) phase.Phase {
 		Do: system.Running(k.On(ih.Name),
 			"rm", "-rf", layout.MarkerFile, layout.StateDir+"/kubeadm",
 			layout.StateDir+"/manifests", layout.StateDir+"/owed", state.RestoreRecord.Path,
-			layout.RestoreDir,
+			layout.RestoreDir, rebootHourFile,
 		),
 	}
 }

@@ -35,7 +35,7 @@ var (
 	}
 	RenewalTimer = Timer{
 		Name: declared.RenewalName, Config: templates.RenewalConfigPath, Unit: templates.RenewalTimer,
-		service: templates.RenewalService, unitFiles: templates.RenewalUnits(), data: []string{templates.RenewalStatePath},
+		service: templates.RenewalService, unitFiles: templates.RenewalUnits(), data: []string{templates.RenewalStatePath, templates.BallastPath},
 	}
 	// Watcher is no timer, but is installed and removed like one.
 	Watcher = Timer{

@@ -17,6 +17,7 @@ const (
 type traits struct {
 	links        declared.Links
 	selinux, dnf bool
+	clock        clock
 	timers       []string // the names of those of which it has any part
 }
 
@@ -25,11 +26,12 @@ func traitPaths() []string {
 	for _, t := range timers {
 		paths = append(paths, t.signs()...)
 	}
-	return paths
+	return append(paths, clockPaths()...)
 }
 
 func traitsOf(is gatekeeper.Host) traits {
 	found := traits{links: declared.LinksIn(is.Seen), selinux: is.Seen[selinuxDir].Mode.IsDir(), dnf: is.Seen[dnfDir].Mode.IsDir()}
+	found.clock = clockOf(is)
 	for _, t := range timers {
 		if slices.ContainsFunc(t.signs(), is.Has) {
 			found.timers = append(found.timers, t.Name)

@@ -68,7 +68,7 @@ func deleteOwnPods(ctx context.Context, k *node.Kit, client *kube.Client, ih inv
 // filesOfCurrentCA returns the worker's replacements. ca.crt comes last, so that it never
 // vouches for files that are not in place.
 func filesOfCurrentCA(ctx context.Context, ca *pki.CASet, ih inventory.Host, h host.Reader) ([]host.File, error) {
-	cert, key, err := ca.ClientCertificate(time.Now(), "system:node:"+ih.Name, []string{"system:nodes"}, node.ServingCertLifetime)
+	cert, key, err := ca.ClientCertificate(time.Now(), "system:node:"+ih.Name, []string{"system:nodes"}, pki.KubeletLifetime)
 	if err != nil {
 		return nil, err
 	}
@@ -123,7 +123,7 @@ func servingOfCurrentCA(ctx context.Context, ca *pki.CASet, ih inventory.Host, h
 		if !strings.HasPrefix(chain[0].Subject.CommonName, "system:node:") { // self-signed, or the user's own
 			continue
 		}
-		signed, err := ca.NodeCertificate(time.Now(), ih.Name, node.ServingAddresses(ih), chain[0].PublicKey, node.ServingCertLifetime)
+		signed, err := ca.NodeCertificate(time.Now(), ih.Name, node.ServingAddresses(ih), chain[0].PublicKey)
 		if err != nil {
 			return nil, err
 		}

@@ -75,6 +75,7 @@ func (in install) stages() phase.List {
 		Append(in.hooks.AfterMarking...).
 		Append(phase.Together(k.InParallel(c.Spec.Hosts, node.InstallSoftware), phase.One(node.EnsureSecrets(k)))).
 		Append(node.PreflightAgain(k)...).
+		Append(node.Clocks(k)...).
 		Append(phase.InParallel(bare, func(ih inventory.Host) phase.Phase { return node.Configure(k, ih) })).
 		AppendNonEmpty(liftStrayHolds(k)).
 		AppendNonEmpty(k.InSequence(where(k, c.ControlPlanes(), needsNode), node.Repair)). // later steps wait for these Nodes

@@ -9,6 +9,7 @@ import (
 	"github.com/ha-install/ha-install/provision/base/phase"
 	"github.com/ha-install/ha-install/provision/base/shell"
 	"github.com/ha-install/ha-install/provision/check/gate"
+	"github.com/ha-install/ha-install/provision/kube/pki"
 	"github.com/ha-install/ha-install/provision/machine/certs"
 	"github.com/ha-install/ha-install/provision/machine/kubehost"
 	"github.com/ha-install/ha-install/provision/machine/layout"
@@ -21,10 +22,6 @@ var renewKubeletScript = shell.Script(scripts, "renew/kubelet.sh", nil)
 
 // stagedKubelet is the upload path of a kubelet's new certificate.
 const stagedKubelet = layout.StateDir + "/kubelet-client.pem"
-
-// kubeletLifetime matches the validity of kubelet certificates that the controller-manager
-// signs.
-const kubeletLifetime = 365 * 24 * time.Hour
 
 // renewKubelet signs a kubelet's client certificate. The kubelet cannot request one with an
 // expired certificate or without the API.
@@ -44,7 +41,7 @@ func (r *renewal) renewKubelet(ih inventory.Host) phase.Phase {
 			return !r.selectDue(all).kubelet && !r.hosts[ih.Name].kubeletDamaged, err
 		},
 		Do: func(ctx context.Context) error {
-			cert, key, err := r.Secrets.CA.ClientCertificate(time.Now(), "system:node:"+ih.Name, []string{"system:nodes"}, kubeletLifetime)
+			cert, key, err := r.Secrets.CA.ClientCertificate(time.Now(), "system:node:"+ih.Name, []string{"system:nodes"}, pki.KubeletLifetime)
 			if err != nil {
 				return err
 			}

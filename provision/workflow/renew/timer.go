@@ -18,8 +18,8 @@ import (
 	"github.com/ha-install/ha-install/templates"
 )
 
-// Timer is one run of the renewal timer on a master. It changes no other host. If the inventory has a window
-// for that, it also defragments the master's etcd member.
+// Timer is one run of the renewal timer on a master. It changes no other host. It also restarts an API server
+// that has run for years, keeps the master's etcd member below its quota, and keeps the ballast.
 //
 // etcd and the API server read their certificates from disk again while they run, so neither
 // restarts, and quorum is never at stake. Only the controller manager and the scheduler do.
@@ -28,6 +28,7 @@ type Timer struct {
 	Config    templates.RenewalConfig
 	Operation session.Operation
 	State     string // path of the file that records the outcome
+	Ballast   string // path of the file that reserves space for a repair; "" keeps none
 	resident.Overrides
 	// TakeTurn returns a context that ends with the turn, and the function that gives the turn back.
 	TakeTurn func(context.Context, resident.Master) (context.Context, func(), error)
@@ -39,7 +40,7 @@ type Timer struct {
 func LoadTimer(file string, op session.Operation) (Timer, error) {
 	config, err := resident.Load(file, "apply", validateConfig)
 	return Timer{
-		Config: config, Operation: op, State: templates.RenewalStatePath,
+		Config: config, Operation: op, State: templates.RenewalStatePath, Ballast: templates.BallastPath,
 		TakeTurn: turnBy((*schedule.Records).TakeRenewal), TakeLongTurn: turnBy((*schedule.Records).TakeDefragmentation),
 	}, err
 }
@@ -109,14 +110,13 @@ func (t Timer) Run(ctx context.Context, run *phase.Runner) (outcome string, err 
 	}
 	now.At = time.Now().UTC()
 	now.Since = cmp.Or(last.Since, now.At)
-	outcome = now.Outcome
-	if t.Config.DefragmentWindow != "" {
-		now.Defragmentation = last.Defragmentation
-		said, failed := t.defragment(ctx, run, &now)
-		outcome = strings.Trim(outcome+"; "+said, "; ")
-		err = errors.Join(err, failed)
+	if now.Err != "" {
+		now.FailingSince = cmp.Or(last.FailingSince, now.At)
 	}
-	return outcome, errors.Join(err, now.Write(t.State))
+	now.Defragmentation = last.Defragmentation
+	said, failed := t.keepBelowQuota(ctx, run, &now)
+	outcome = strings.Trim(now.Outcome+"; "+said, "; ")
+	return outcome, errors.Join(err, failed, now.Write(t.State), t.keepBallast(ctx))
 }
 
 func (t Timer) renew(ctx context.Context, run *phase.Runner, last schedule.State) (now schedule.State, err error) {
@@ -153,15 +153,10 @@ func (t Timer) renewIfDue(ctx context.Context, r *ownRenewal, run *phase.Runner)
 	if err != nil {
 		return "", err
 	}
-	hours, _ := window.Parse(t.Config.Window) // LoadTimer has validated it
-	switch {
-	case p.need < due:
-		return "nothing is due", nil
-	case p.need == due && !hours.Contains(time.Now().UTC()):
-		return "", waiting("waits for the window " + t.Config.Window + " (UTC)")
+	if p.need < due {
+		return t.restartIfOld(ctx, r, run)
 	}
-	// All that can refuse comes before the lock. Each run that takes it replaces a journal of the host.
-	if err := r.requireIdle(ctx); err != nil {
+	if err := t.requireTime(ctx, r, p.need); err != nil {
 		return "", err
 	}
 	working, end, err := t.TakeTurn(ctx, t.master())
@@ -180,6 +175,16 @@ func (t Timer) renewIfDue(ctx context.Context, r *ownRenewal, run *phase.Runner)
 		return "", err
 	}
 	return p.String(), nil
+}
+
+// requireTime waits for the window, and for operators. All that can refuse comes before the lock, because each run that
+// takes the lock replaces a journal of the host.
+func (t Timer) requireTime(ctx context.Context, r *ownRenewal, n need) error {
+	hours, _ := window.Parse(t.Config.Window) // LoadTimer has validated it
+	if n == due && !hours.Contains(time.Now().UTC()) {
+		return waiting("waits for the window " + t.Config.Window + " (UTC)")
+	}
+	return r.requireIdle(ctx)
 }
 
 // requireIdle leaves the master alone while an operator works on it, or has a restore to finish.

@@ -27,6 +27,11 @@ const (
 	// readmission is how long a master keeps the turn after its API server is ready again. It cannot ask the
 	// balancers whether they use it, and the next master must not leave before they do.
 	readmission = 30 * time.Second
+	// leastFreedOfQuota is the part of the quota that a defragmentation outside the window must free. With less, a
+	// database that is simply large would cost one restart after the other.
+	leastFreedOfQuota = 0.1
+	// attemptPause is the least time between two attempts outside the window.
+	attemptPause = time.Hour
 )
 
 // worthARestart is stricter than etcd defragment, which an operator has asked for.
@@ -34,37 +39,73 @@ func worthARestart(member quorum.Status) bool {
 	return etcddata.WorthDefragmenting(member) && (member.DBSize-member.DBInUse >= leastFreed || member.Fullness() >= quorum.QuotaWarn)
 }
 
-// defragment brings now.Defragmentation up to date. It says nothing while the window is closed.
-func (t Timer) defragment(ctx context.Context, run *phase.Runner, now *schedule.RenewalState) (outcome string, err error) {
+// cannotWait reports whether a database is near its quota, and a defragmentation would take it away from there.
+func cannotWait(member quorum.Status) bool {
+	freed := float64(member.DBSize - member.DBInUse)
+	return member.Fullness() >= quorum.QuotaWarn && freed >= leastFreedOfQuota*float64(member.DBQuota)
+}
+
+// keepBelowQuota brings now.Defragmentation up to date. It says nothing while there is no reason to defragment.
+func (t Timer) keepBelowQuota(ctx context.Context, run *phase.Runner, now *schedule.RenewalState) (outcome string, err error) {
 	record := &now.Defragmentation
-	hours, _ := window.Parse(t.Config.DefragmentWindow) // LoadTimer has validated it
-	// One attempt for each opening, so that neither a failure nor a busy database restarts the API server at every tick.
-	open := hours.Contains(now.At) && now.At.Sub(record.Began).Abs() >= hours.Length()
-	if !open && record.Err == "" {
-		return "", nil
-	}
 	t.Operation.Command += " (defragments etcd)" // for an operator who meets the lock
 	r := t.connect(ctx)
 	defer r.Close()
-	member, err := r.Etcd.MemberStatus(ctx, r.self.Name)
-	switch {
-	case err == nil && !worthARestart(member):
-		record.Err = ""
-		outcome = fmt.Sprintf("the database has %s, of which %s are free: left as it is", units.Bytes(member.DBSize), units.Bytes(member.DBSize-member.DBInUse))
-	case !open:
-		return "", nil
-	case err == nil:
-		outcome, err = t.defragmentInTurn(ctx, r, run, member, now)
+	if v := etcddata.Verdict(ctx, r.Session); len(noSpaceAlarms(v)) > 0 {
+		outcome, err = t.endNoSpace(ctx, r, run)
+	} else {
+		outcome, err = t.defragmentIfDue(ctx, r, run, v.Voters, now)
 	}
 	if w, waits := whyWaiting(err); waits { // a failure stays on record
-		outcome, err = "the defragmentation "+string(w), nil
+		record.Outcome = "the defragmentation " + string(w)
+		return record.Outcome, nil
 	}
-	record.Outcome = outcome
 	if err != nil {
-		record.Err = err.Error()
-		return outcome, fmt.Errorf("defragmenting etcd: %w", err)
+		record.Outcome, record.Err = "", err.Error()
+		return "", fmt.Errorf("defragmenting etcd: %w", err)
+	}
+	if outcome != "" {
+		record.Outcome, record.Err = outcome, ""
 	}
 	return outcome, nil
+}
+
+// defragmentIfDue makes one attempt for each opening of the window, and one in an hour near the quota. So neither a
+// failure nor a busy database restarts the API server at every tick.
+func (t Timer) defragmentIfDue(ctx context.Context, r *ownRenewal, run *phase.Runner, voters int, now *schedule.RenewalState) (string, error) {
+	hours, _ := window.Parse(t.Config.DefragmentWindow) // LoadTimer has validated it
+	hasWindow, sinceLast := t.Config.DefragmentWindow != "", now.At.Sub(now.Defragmentation.Began).Abs()
+	open := hasWindow && hours.Contains(now.At) && sinceLast >= hours.Length()
+	member, err := r.Etcd.MemberStatus(ctx, r.self.Name)
+	if err != nil {
+		if !open { // status reports a member that is down
+			err = nil
+		}
+		return "", err
+	}
+	pressing := cannotWait(member) && voters >= controlplane.MinMastersToHarden // fewer masters cannot spare one
+	wanted := worthARestart(member) && (hasWindow || pressing)
+	switch {
+	case wanted && (open || pressing && sinceLast >= attemptPause):
+		return t.defragmentInTurn(ctx, r, run, member, now)
+	case !wanted && (open || now.Defragmentation.Err != ""):
+		size, free := units.Bytes(member.DBSize), units.Bytes(member.DBSize-member.DBInUse)
+		return fmt.Sprintf("the database has %s, of which %s are free: left as it is", size, free), nil
+	}
+	return "", nil
+}
+
+// requireSpace is RequireSpaceToDefragment without the advice for an operator's command.
+func (r *ownRenewal) requireSpace(ctx context.Context, member quorum.Status) error {
+	err := controlplane.RequireSpaceToDefragment(ctx, r.Session, r.self, member)
+	if refusal, is := errors.AsType[*failure.ConflictError](err); is {
+		return errors.New(refusal.What + ": free some space there")
+	}
+	return err
+}
+
+func defragmented(before, after quorum.Status) string {
+	return fmt.Sprintf("defragmented the database from %s to %s", units.Bytes(before.DBSize), units.Bytes(after.DBSize))
 }
 
 func (t Timer) defragmentInTurn(ctx context.Context, r *ownRenewal, run *phase.Runner, before quorum.Status, now *schedule.RenewalState) (string, error) {
@@ -86,10 +127,7 @@ func (t Timer) defragmentInTurn(ctx context.Context, r *ownRenewal, run *phase.R
 	if err := all.requireIdleAndHealthy(working); err != nil {
 		return "", err
 	}
-	if err := controlplane.RequireSpaceToDefragment(working, r.Session, r.self, before); err != nil {
-		if refusal, is := errors.AsType[*failure.ConflictError](err); is { // its advice is for an operator's command
-			return "", errors.New(refusal.What + ": free some space there")
-		}
+	if err := r.requireSpace(working, before); err != nil {
 		return "", err
 	}
 	begin := func() error {
@@ -103,9 +141,8 @@ func (t Timer) defragmentInTurn(ctx context.Context, r *ownRenewal, run *phase.R
 	if err != nil {
 		return "", err
 	}
-	now.Defragmentation.Err = ""
 	phase.Pause(working, readmission)
-	return fmt.Sprintf("defragmented the database from %s to %s", units.Bytes(before.DBSize), units.Bytes(after.DBSize)), nil
+	return defragmented(before, after), nil
 }
 
 // workflow needs no undo, wherever it is killed: the kubelet starts a new API server, and etcd replaces its file atomically.
@@ -132,6 +169,11 @@ func (m *masters) workflow(begin func() error) session.Workflow {
 		Gate:        []phase.Check{{Name: "all members to be healthy", Run: m.member.requireSpare}, gate.ComponentsHealthy(m.Session, m.self)},
 		GateTimeout: timing.RestartTimeout,
 	}
+	return underLock(step)
+}
+
+// underLock runs one step with the host's lock, and gives it a journal.
+func underLock(step phase.Phase) session.Workflow {
 	return session.Workflow{Verb: timerVerb, Open: func(context.Context, *session.Session) (session.Job, error) {
 		return session.Job{Stages: func() []phase.Stage { return []phase.Stage{phase.One(step)} }}, nil
 	}}

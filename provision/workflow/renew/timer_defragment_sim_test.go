@@ -2,6 +2,7 @@ package renew_test
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -167,4 +168,60 @@ func TestDefragmentingStoppedAnywhere(t *testing.T) {
 		},
 		About: scenario.NotTheLock,
 	}.Everywhere(t)
+}
+
+func TestWithoutAWindowTheTimerDefragmentsNearTheQuota(t *testing.T) {
+	t.Parallel()
+	c, start := clusters.WithCertificates(scenario.WithoutCA(clusters.Prod()), ""), scenario.InstalledState(t, clusters.Prod(), clusters.Prod())
+	fakeclock.Run(t, func(t *testing.T) {
+		w := start.World(t, c)
+		timer := defragmenterOn(w, c, "cp-2")
+		for _, step := range []struct {
+			name        string
+			size, inUse int64
+			after       time.Duration
+			shrinks     bool
+		}{
+			{"far from the quota", 15e8, 1e8, 0, false},
+			{"near it, with little to free", 17e8, 16e8, 0, false},
+			{"near it", 17e8, 1e9, 0, true},
+			{"again at once", 17e8, 1e9, 0, false},
+			{"again after an hour", 17e8, 1e9, time.Hour, true},
+		} {
+			time.Sleep(step.after)
+			w.Bloat(step.size, step.inUse, step.inUse, 2e9)
+			outcome, err := tick(t.Context(), w, timer, nil)
+			if shrunk := w.Databases()["cp-2"] < step.size; err != nil || shrunk != step.shrinks || len(w.Violations()) > 0 {
+				t.Errorf("%s: %q, %v; %q", step.name, outcome, err, w.Violations())
+			}
+		}
+	})
+}
+
+func TestTheTimersEndAnAlarmWithoutALease(t *testing.T) {
+	t.Parallel()
+	c, start := clusters.WithCertificates(scenario.WithoutCA(clusters.Prod()), ""), scenario.InstalledState(t, clusters.Prod(), clusters.Prod())
+	fakeclock.Run(t, func(t *testing.T) {
+		w := start.World(t, c)
+		ticks := func(name, want string, alarms int) {
+			t.Helper()
+			timer := timerOn(w, c, name)
+			timer.TakeLongTurn = turnWith(errors.New("database space exceeded"))
+			outcome, err := tick(t.Context(), w, timer, nil)
+			if !strings.Contains(fmt.Sprint(outcome, err), want) || w.Alarms() != alarms || len(w.Violations()) > 0 {
+				t.Errorf("%s: %q, %v, want %q; %d alarms; %q", name, outcome, err, want, w.Alarms(), w.Violations())
+			}
+		}
+		w.Bloat(2e9, 2e9, 2e9, 2e9, "cp-2")
+		ticks("cp-1", "delete objects", 1)
+		w.Bloat(2e9, 2e9, compact, 2e9, "cp-2")
+		ticks("cp-2", "waits for cp-1", 1)
+		w.Host("cp-1").Filled = nearlyFull
+		ticks("cp-1", "free some space", 1)
+		w.Host("cp-1").Filled = 0
+		ticks("cp-1", "from 2.0 GB to 1.0 GB", 1)
+		ticks("cp-1", "waits for cp-2", 1)
+		ticks("cp-2", "from 2.0 GB to 1.0 GB", 1)
+		ticks("cp-3", "cleared the NOSPACE alarm", 0)
+	})
 }

@@ -74,6 +74,11 @@ func (m *masters) requireIdleAndHealthy(ctx context.Context) error {
 	if err := m.member.requireSpare(ctx); err != nil {
 		return err
 	}
+	return m.requireAPIServers(ctx)
+}
+
+// requireAPIServers passes if the other API servers can take this one's clients, and this one will start again.
+func (m *masters) requireAPIServers(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, gateBudget)
 	defer cancel()
 	// Only the kubelet would start the API server again.

@@ -3,14 +3,19 @@ package renew
 import (
 	"context"
 	"errors"
+	"fmt"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 
+	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 	clientv3 "go.etcd.io/etcd/client/v3"
 
+	"github.com/ha-install/ha-install/provision/base/parallel"
 	"github.com/ha-install/ha-install/provision/etcd"
 	"github.com/ha-install/ha-install/provision/etcd/quorum"
+	"github.com/ha-install/ha-install/templates/timing"
 	"github.com/ha-install/ha-install/test/etcdtest"
 )
 
@@ -96,6 +101,78 @@ func awaitBlocked(t *testing.T, client *clientv3.Client, ended <-chan error) {
 		case err := <-ended:
 			t.Fatalf("the member was never blocked: %v", err)
 		case <-time.After(50 * time.Millisecond):
+		}
+	}
+}
+
+// fillWithObjects writes until etcd raises NOSPACE.
+func fillWithObjects(t *testing.T, client *clientv3.Client) (keys []string) {
+	t.Helper()
+	for {
+		key := fmt.Sprint("/registry/burst/", len(keys))
+		_, err := client.Put(t.Context(), key, strings.Repeat("x", 128<<10))
+		if errors.Is(err, rpctypes.ErrNoSpace) {
+			return keys
+		}
+		if err != nil {
+			t.Fatal(err)
+		}
+		keys = append(keys, key)
+	}
+}
+
+// relieveAtOnce runs the timers of all masters side by side, and fails if two members are defragmented together.
+func relieveAtOnce(t *testing.T, c *etcdtest.Cluster, maxWait time.Duration) (errs []error) {
+	var names []string
+	for _, m := range c.Members {
+		names = append(names, m.Name)
+	}
+	var blocked atomic.Int32
+	return parallel.Map(names, func(self string) error {
+		members := c.Connect()
+		full := fullEtcd{all: members, names: names, self: self, maxWait: maxWait, requireIdle: func(context.Context) error { return nil }}
+		full.defragment = func(ctx context.Context, _ quorum.Status) error {
+			defer blocked.Add(-1)
+			if blocked.Add(1) > 1 {
+				t.Errorf("%s began while another member was defragmented", self)
+			}
+			return errors.Join(timing.Sleep(ctx, 300*time.Millisecond), members.Defragment(ctx, self))
+		}
+		_, err := full.relieve(t.Context())
+		return err
+	})
+}
+
+func TestRealMembersTakeWritesAgainOnceABurstIsDeleted(t *testing.T) {
+	t.Parallel()
+	for _, size := range []int{3, 1} {
+		c, ctx := etcdtest.Start(t, size, etcdtest.WithQuota(16<<20)), t.Context()
+		c.Ready(c.Connect())
+		client := c.Members[0].Client(t)
+		burst := fillWithObjects(t, client)
+		if _, err := client.Grant(ctx, 15); !errors.Is(err, rpctypes.ErrNoSpace) {
+			t.Fatalf("a full etcd answers a request for a lease with %v", err)
+		}
+		if err := errors.Join(relieveAtOnce(t, c, 0)...); err == nil || !strings.Contains(err.Error(), "delete objects") {
+			t.Errorf("%d members, while the objects are there: %v", size, err)
+		}
+		for _, key := range burst[1:] {
+			if _, err := client.Delete(ctx, key); err != nil {
+				t.Fatal(err)
+			}
+		}
+		if _, err := client.Put(ctx, "/registry/new", "x"); !errors.Is(err, rpctypes.ErrNoSpace) {
+			t.Fatalf("%d members, before the timers: %v", size, err)
+		}
+		if err := errors.Join(relieveAtOnce(t, c, time.Minute)...); err != nil {
+			t.Errorf("%d members: %v", size, err)
+		}
+		for _, m := range c.Members {
+			_, err := m.Client(t).Put(ctx, "/registry/new", strings.Repeat("x", 512<<10))
+			kept, reading := m.Client(t).Get(ctx, burst[0], clientv3.WithCountOnly())
+			if err != nil || reading != nil || kept.Count != 1 {
+				t.Errorf("%s afterwards: %v, %v", m.Name, err, reading)
+			}
 		}
 	}
 }

@@ -19,7 +19,6 @@ import (
 	"github.com/ha-install/ha-install/provision/report/status"
 	"github.com/ha-install/ha-install/provision/run/session"
 	"github.com/ha-install/ha-install/provision/run/state"
-	"github.com/ha-install/ha-install/provision/step/node"
 	"github.com/ha-install/ha-install/templates"
 )
 
@@ -42,9 +41,9 @@ func needOf(c certs.Certificate, lifetime time.Duration, now time.Time) (need, t
 	}
 	switch {
 	case c.File == certs.KubeletClient && left <= 0: // until then the kubelet renews it
-		return urgent, kubeletLifetime
+		return urgent, pki.KubeletLifetime
 	case c.File == certs.KubeletServer:
-		lifetime = node.ServingCertLifetime
+		lifetime = pki.AsLongAsTheCA
 	case c.Renewal == "":
 		return notNeeded, 0
 	}

@@ -220,3 +220,40 @@ func TestTheTimerLastsAsLongAsTheCAs(t *testing.T) {
 		t.Error("the CAs never came near their end")
 	})
 }
+
+func TestWhenTheTimerRestartsAnOldAPIServer(t *testing.T) {
+	t.Parallel()
+	c, start := scenario.WithoutCA(clusters.Prod()), scenario.InstalledState(t, clusters.Prod(), clusters.Prod())
+	anotherFails := func(w *sim.World, _ *renew.Timer) {
+		w.Host("cp-1").Rejects = map[string]string{"kube-apiserver": "kube-apiserver"}
+	}
+	taken := func(_ *sim.World, timer *renew.Timer) { timer.TakeTurn = turnWith(schedule.ErrTaken) }
+	for name, row := range map[string]struct {
+		age  time.Duration
+		is   func(*sim.World, *renew.Timer)
+		said string
+	}{
+		"in its second year":                   {age: 720 * day, said: "nothing is due"},
+		"in its third":                         {age: 740 * day, said: "restarted the API server"},
+		"another API server is down":           {age: 740 * day, is: anotherFails, said: "the API server of cp-1 is not ready"},
+		"another is down, in the last weeks":   {age: 1070 * day, is: anotherFails, said: "restarted the API server"},
+		"another has the turn, in those weeks": {age: 1070 * day, is: taken, said: "waits for its turn"},
+	} {
+		fakeclock.Run(t, func(t *testing.T) {
+			w := start.World(t, c)
+			timer := timerOn(w, c, "cp-2")
+			w.Host("cp-2").APIServerAge = row.age
+			if row.is != nil {
+				row.is(w, &timer)
+			}
+			outcome, err := tick(t.Context(), w, timer, nil)
+			restarted := w.Host("cp-2").APIServerAge == 0
+			if !strings.Contains(fmt.Sprint(outcome, err), row.said) || restarted != strings.HasPrefix(row.said, "restarted") {
+				t.Errorf("%s: %q, %v; restarted: %t", name, outcome, err, restarted)
+			}
+			if state, _ := schedule.ReadRenewalState(timer.State); state.FailingSince.IsZero() != (err == nil) {
+				t.Errorf("%s: recorded %+v", name, state)
+			}
+		})
+	}
+}

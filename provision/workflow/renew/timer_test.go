@@ -7,6 +7,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/ha-install/ha-install/provision/kube/pki"
 	"github.com/ha-install/ha-install/provision/machine/certs"
 	"github.com/ha-install/ha-install/provision/run/session"
 )
@@ -21,19 +22,19 @@ func TestWhatACertificateNeeds(t *testing.T) {
 		want           need
 		ttl            time.Duration
 	}{
-		"a young one stays":                            {peer, 183 * day, year, notNeeded, 0},
-		"one of half its age goes along":               {peer, 122 * day, year, along, year},
-		"a third is left":                              {peer, 121 * day, year, due, year},
-		"a tenth is left":                              {peer, 36 * day, year, urgent, year},
-		"it has expired":                               {peer, -day, year, urgent, year},
-		"it is not valid yet":                          {certs.Certificate{Renewal: "etcd-peer", NotBefore: now.Add(day)}, year, year, urgent, year},
-		"minutes count like months":                    {peer, time.Minute, 3 * time.Minute, due, 3 * time.Minute},
-		"a long lifetime has the margins of a year":    {peer, year, 10 * year, notNeeded, 0},
-		"a shorter lifetime shortens no certificate":   {peer, year, day, notNeeded, 0},
-		"a CA is not renewed":                          {certs.Certificate{CA: true}, day, year, notNeeded, 0},
-		"a running kubelet renews its own":             {certs.Certificate{File: certs.KubeletClient}, day, year, notNeeded, 0},
-		"a kubelet cannot renew an expired one":        {certs.Certificate{File: certs.KubeletClient}, -day, day, urgent, year},
-		"a kubelet's serving certificate lasts a year": {certs.Certificate{File: certs.KubeletServer}, 100 * day, day, due, year},
+		"a young one stays":                          {peer, 183 * day, year, notNeeded, 0},
+		"one of half its age goes along":             {peer, 122 * day, year, along, year},
+		"a third is left":                            {peer, 121 * day, year, due, year},
+		"a tenth is left":                            {peer, 36 * day, year, urgent, year},
+		"it has expired":                             {peer, -day, year, urgent, year},
+		"it is not valid yet":                        {certs.Certificate{Renewal: "etcd-peer", NotBefore: now.Add(day)}, year, year, urgent, year},
+		"minutes count like months":                  {peer, time.Minute, 3 * time.Minute, due, 3 * time.Minute},
+		"a long lifetime has the margins of a year":  {peer, year, 10 * year, notNeeded, 0},
+		"a shorter lifetime shortens no certificate": {peer, year, day, notNeeded, 0},
+		"a CA is not renewed":                        {certs.Certificate{CA: true}, day, year, notNeeded, 0},
+		"a running kubelet renews its own":           {certs.Certificate{File: certs.KubeletClient}, day, year, notNeeded, 0},
+		"a kubelet cannot renew an expired one":      {certs.Certificate{File: certs.KubeletClient}, -day, day, urgent, year},
+		"a kubelet's serving one lasts like the CA":  {certs.Certificate{File: certs.KubeletServer}, 100 * day, day, due, pki.AsLongAsTheCA},
 	} {
 		row.is.NotAfter = now.Add(row.left)
 		if got, ttl := needOf(row.is, row.lifetime, now); got != row.want || ttl != row.ttl {
@@ -85,6 +86,18 @@ func TestADamagedConfigurationNamesItsRemedy(t *testing.T) {
 		}
 		if _, err := LoadTimer(file, session.Operation{}); (err == nil) != good || !good && !strings.Contains(err.Error(), "ha-install apply") {
 			t.Errorf("%s: %v", text, err)
+		}
+	}
+}
+
+func TestTheBallastNeverFillsADisk(t *testing.T) {
+	const GiB = 1 << 30
+	for _, row := range []struct {
+		free, total int64
+		want        bool
+	}{{10 * GiB, 20 * GiB, true}, {4 * GiB, 20 * GiB, false}, {2 * GiB, 5 * GiB, false}, {150 * GiB, 1000 * GiB, false}} {
+		if canSpareBallast(row.free, row.total) != row.want {
+			t.Errorf("not true: %+v", row)
 		}
 	}
 }

@@ -24,18 +24,25 @@ import (
 type Lacks struct{ backups, renewal, alerts error }
 
 // CheckTimers fails early if this machine lacks something that the masters' timers will need. It passes a running
-// cluster that has its schedule only by default and lacks only the program; Lacks.Stages then warns.
+// cluster that has its timers only by default and lacks only the program; Lacks.Stages then warns.
 func CheckTimers(ctx context.Context, s *session.Session) (Lacks, error) {
 	l, err := FindLacks(ctx, s)
 	refusal := cmp.Or(l.renewal, l.backups, l.alerts, err)
-	_, noProgram := errors.AsType[*MissingProgramError](l.backups)
-	if !noProgram || l.renewal != nil || l.alerts != nil || !s.Cluster.Spec.Backup.ByDefault() {
+	if err != nil || !l.onlyForDefaults(s.Cluster.Spec) {
 		return l, refusal
 	}
 	if running, err := isRunning(ctx, s); running || err != nil {
 		return l, err
 	}
 	return l, refusal
+}
+
+// onlyForDefaults reports whether the program is all that is lacking, and only for work that the inventory does not name.
+func (l Lacks) onlyForDefaults(spec inventory.Spec) bool {
+	_, noProgram := errors.AsType[*MissingProgramError](l.backups)
+	backups := l.backups == nil || noProgram && spec.Backup.ByDefault()
+	renewal := l.renewal == nil || spec.Certificates.ByDefault() && spec.Etcd.DefragmentWindow == ""
+	return l != Lacks{} && backups && renewal && l.alerts == nil
 }
 
 // isRunning does not wait for the survey, so that a new install is refused before its lock writes to a host.

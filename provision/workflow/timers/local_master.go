@@ -2,12 +2,14 @@ package timers
 
 import (
 	"context"
+	"crypto/tls"
 	"regexp"
 
 	"github.com/ha-install/ha-install/provision/backup"
 	"github.com/ha-install/ha-install/provision/machine/layout"
 	"github.com/ha-install/ha-install/provision/run/gatekeeper"
 	"github.com/ha-install/ha-install/provision/run/resident"
+	"github.com/ha-install/ha-install/provision/run/session"
 	"github.com/ha-install/ha-install/provision/run/state"
 	"github.com/ha-install/ha-install/provision/step/node"
 	"github.com/ha-install/ha-install/templates"
@@ -42,6 +44,22 @@ func (m localMaster) RunningVersion(ctx context.Context, _ string) string {
 	}
 	v, _ := state.ImageVersion(layout.APIServerManifest, pod)
 	return v
+}
+
+// lastingTLS is for a client of etcd that reconnects by itself, for years. It reads its certificate for each connection.
+func (m localMaster) lastingTLS(ctx context.Context) (*tls.Config, error) {
+	cfg, err := session.EtcdClientTLS(ctx, m)
+	if err != nil {
+		return nil, err
+	}
+	cfg.GetClientCertificate = func(*tls.CertificateRequestInfo) (*tls.Certificate, error) {
+		current, err := session.EtcdClientTLS(ctx, m)
+		if err != nil {
+			return nil, err
+		}
+		return &current.Certificates[0], nil
+	}
+	return cfg, nil
 }
 
 var prefixFlag = regexp.MustCompile(`--etcd-prefix=([^\s"']+)`)

@@ -6,7 +6,9 @@ import (
 	"os"
 	"path/filepath"
 	"testing"
+	"time"
 
+	"github.com/ha-install/ha-install/provision/machine/kubehost"
 	"github.com/ha-install/ha-install/provision/machine/layout"
 	"github.com/ha-install/ha-install/provision/run/resident"
 	"github.com/ha-install/ha-install/provision/run/state"
@@ -52,5 +54,34 @@ func TestAMasterReadsItsOwnSecrets(t *testing.T) {
 	other := localMaster{resident.Master{Cluster: "test", Root: root}, nil}
 	if _, err := other.CommonSecrets(t.Context()); !errors.Is(err, state.ErrNotOurs) || other.CAFingerprint(t.Context()) != "" {
 		t.Errorf("of another cluster's host: %v", err)
+	}
+}
+
+func TestTheRecorderReconnectsWithARenewedCertificate(t *testing.T) {
+	t.Parallel()
+	sets, err := casets.Pair()
+	if err != nil {
+		t.Fatal(err)
+	}
+	m := localMaster{Master: resident.Master{Root: t.TempDir()}}
+	dir := filepath.Join(m.Root, kubehost.PKIDir, "etcd")
+	issue := func(name string) {
+		cert, key, err := sets[0].ClientCertificate(time.Now(), name, nil, time.Hour)
+		err = errors.Join(err, os.MkdirAll(dir, 0o700))
+		for file, content := range map[string][]byte{"ca.crt": sets[0].CAPEM(), "healthcheck-client.crt": cert, "healthcheck-client.key": key} {
+			err = errors.Join(err, os.WriteFile(filepath.Join(dir, file), content, 0o600))
+		}
+		if err != nil {
+			t.Fatal(err)
+		}
+	}
+	issue("first")
+	cfg, err := m.lastingTLS(t.Context())
+	if err != nil {
+		t.Fatal(err)
+	}
+	issue("renewed")
+	if shown, err := cfg.GetClientCertificate(nil); err != nil || shown.Leaf.Subject.CommonName != "renewed" {
+		t.Errorf("it shows %+v; %v", shown, err)
 	}
 }

@@ -18,7 +18,6 @@ import (
 	"github.com/ha-install/ha-install/provision/etcd"
 	"github.com/ha-install/ha-install/provision/kube/pki"
 	"github.com/ha-install/ha-install/provision/machine/kubehost"
-	"github.com/ha-install/ha-install/provision/run/session"
 	"github.com/ha-install/ha-install/provision/run/state"
 	"github.com/ha-install/ha-install/templates"
 )
@@ -52,7 +51,7 @@ const (
 )
 
 func (t ScheduledRun) connectToWatch(ctx context.Context) (*clientv3.Client, error) {
-	cfg, err := session.EtcdClientTLS(ctx, t.master())
+	cfg, err := t.master().lastingTLS(ctx)
 	if err != nil {
 		return nil, err
 	}

@@ -52,10 +52,14 @@ func renewalTimerJobs(c *inventory.Cluster) string {
 }
 
 // RenewalStages gives every master the timer that renews its certificates and defragments its etcd member,
-// if the inventory asks for either. Otherwise it removes the timer from the masters that have one.
+// unless the inventory wants neither. Then it removes the timer from the masters that have one.
 func RenewalStages(k *node.Kit) []phase.Stage {
 	if templates.NeedsRenewalTimer(k.Cluster) {
-		return []phase.Stage{k.InSequence(k.Cluster.ControlPlanes(), renewalTimer(k.Cluster).install)}
+		each := k.InSequence // the program is large, and the masters are serving
+		if !k.Established {
+			each = k.InParallel
+		}
+		return []phase.Stage{each(k.Cluster.ControlPlanes(), renewalTimer(k.Cluster).install)}
 	}
 	if have := mastersWith(k, node.RenewalTimer); len(have) > 0 {
 		return []phase.Stage{k.InParallel(have, removeRenewalTimer)}

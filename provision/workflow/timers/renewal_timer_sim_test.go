@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/ha-install/ha-install/inventory"
+	"github.com/ha-install/ha-install/provision/base/phase"
 	"github.com/ha-install/ha-install/provision/workflow/timers"
 	"github.com/ha-install/ha-install/templates"
 	"github.com/ha-install/ha-install/test/fake/sim"
@@ -147,6 +148,47 @@ func TestApplyChangesNothingWithoutAProgramForTheMasters(t *testing.T) {
 		tally, err := scenario.ApplyAll(t.Context(), w, c, dir, nil, nil)
 		if err == nil || tally.Changed > 0 || !strings.Contains(err.Error(), "ha-install-linux-arm64") || !strings.Contains(err.Error(), "autoRenew to false") {
 			t.Errorf("changed %d, error %v", tally.Changed, err)
+		}
+	})
+}
+
+// withDefaults has neither spec.backup nor spec.certificates.
+func withDefaults() *inventory.Cluster { return clusters.WithCertificates(byDefault(), "") }
+
+func TestAMinimalInventoryRenews(t *testing.T) {
+	t.Parallel()
+	c, dir := withDefaults(), scenario.BaseDirs(t)[0]
+	for name, start := range map[string]*sim.State{
+		"bare hosts":        scenario.BuildState(t, c, func(*testing.T, *sim.World) {}),
+		"a running cluster": scenario.InstalledState(t, clusters.Prod(), clusters.Prod()),
+	} {
+		fakeclock.Run(t, func(t *testing.T) {
+			w := start.World(t, c)
+			scenario.MustApply(t, w, c, dir)
+			changed, err := scenario.ApplyChanges(t.Context(), w, c, dir)
+			if got := renewalTimers(w, c); got != "fup,fup,fup" || err != nil || len(changed) > 0 {
+				t.Errorf("%s: the masters have %q; another apply changed %q, error %v", name, got, changed, err)
+			}
+		})
+	}
+}
+
+func TestARunningClusterAppliesWithoutTheProgramOfTheDefaultRenewal(t *testing.T) {
+	c, dir := withDefaults(), scenario.BaseDirs(t)[0]
+	start := scenario.InstalledState(t, clusters.Prod(), clusters.Prod())
+	onAMac(t)
+	fakeclock.Run(t, func(t *testing.T) {
+		w := start.World(t, c)
+		var said strings.Builder
+		_, err := scenario.ApplyAll(t.Context(), w, c, dir, nil, func(e phase.Event) { said.WriteString(e.Message) })
+		if err != nil || !strings.Contains(said.String(), "no timer for the renewal of certificates") {
+			t.Errorf("error %v; apply said: %s", err, &said)
+		}
+		if _, err := scenario.ApplyAll(t.Context(), w, clusters.WithCertificates(c, "autoRenew: true"), dir, nil, nil); err == nil {
+			t.Error("a renewal that the inventory names was left out")
+		}
+		if _, err := scenario.ApplyAll(t.Context(), scenario.NewWorld(t, c), c, dir, nil, nil); err == nil {
+			t.Error("a new cluster was installed without its timers")
 		}
 	})
 }

@@ -3,7 +3,6 @@ package upgrade
 import (
 	"context"
 	"slices"
-	"time"
 
 	"github.com/ha-install/ha-install/inventory"
 	"github.com/ha-install/ha-install/provision/base/phase"
@@ -140,10 +139,10 @@ func batchesByZone(workers []inventory.Host, size int) (batches [][]inventory.Ho
 	return batches
 }
 
-// renewServingCerts renews those of the upgraded nodes that are older than a day.
+// renewServingCerts signs those of the upgraded nodes that would expire before the CA.
 func (u *clusterUpgrade) renewServingCerts() phase.Stage {
 	upgraded := slices.DeleteFunc(u.Remaining(node.NotAdopted(u.Kit)), func(ih inventory.Host) bool {
 		return u.nodes[ih.Name].atVersion(u.Cluster.Spec.Kubernetes.Version)
 	})
-	return node.ServingCertStage(u.Kit, upgraded, node.ServingCertRule{SelfSigned: true, Within: node.ServingCertLifetime - 24*time.Hour})
+	return node.ServingCertStage(u.Kit, upgraded, node.ServingCertRule{SelfSigned: true})
 }

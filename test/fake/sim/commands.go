@@ -42,6 +42,8 @@ func unitKinds() map[string]unitKind {
 		templates.RenewalService:       {needs: templates.RenewalUnits()[:2]},
 		templates.ReceiveSocket:        {needs: templates.ReceiveUnits(), config: "/etc/systemd/system"},
 		"hainstall-tunnel.service":     {needs: []string{"/etc/systemd/system/hainstall-tunnel.service"}, config: "/usr/local/libexec"},
+		"systemd-timesyncd.service":    {needs: []string{"/usr/lib/systemd/system/systemd-timesyncd.service"}},
+		"ntpsec.service":               {needs: []string{"/usr/lib/systemd/system/ntpsec.service"}},
 		"systemd-modules-load.service": {from: "dpkg", config: "/etc/modules-load.d"},
 	}
 }

@@ -76,6 +76,8 @@ type Host struct {
 	KubeletDies int
 	// BacksOff makes the kubelet miss that its API server is up, until the kubelet restarts.
 	BacksOff bool
+	// APIServerAge is added to the time for which its API server has run, until that restarts gracefully.
+	APIServerAge time.Duration
 	// clientsSentAway means that its API server has shut down gracefully since its member was last defragmented.
 	clientsSentAway bool
 	// ReadOnly makes every write fail, as a broken disk does.

@@ -68,7 +68,11 @@ func (h *Host) StaticPods(args []string) ([]byte, error) {
 			continue
 		}
 		command := slices.Concat(c.Command, c.Args)
-		fmt.Fprintln(&b, "process", began, containerID(component), encode([]byte(strings.Join(command, "\x00")+"\x00")))
+		started := int64(began)
+		if component == "kube-apiserver" {
+			started -= int64(h.APIServerAge.Seconds())
+		}
+		fmt.Fprintln(&b, "process", started, containerID(component), encode([]byte(strings.Join(command, "\x00")+"\x00")))
 		for _, arg := range command {
 			name, file, _ := strings.Cut(arg, "=")
 			f, there := h.Files[file]

@@ -7,6 +7,7 @@ import (
 	"regexp"
 	"slices"
 	"strconv"
+	"strings"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
@@ -172,6 +173,10 @@ func (s *etcdServer) judgeDefragmentation(m *member) {
 		s.h.clientsSentAway = false
 		return
 	}
+	// Under an alarm, the timer keeps the API server: a new one may need a write to become ready.
+	if l := s.h.holder; len(w.etcd.space.full) > 0 && l != nil && strings.HasSuffix(l.who.Command, "(defragments etcd)") {
+		return
+	}
 	const blocksForSeconds = 256 << 20
 	if w.etcd.space.of(m.id).inUse > blocksForSeconds && s.h.apiUp() && !w.exceeded() {
 		w.accuse("%s was defragmented for seconds while its API server kept its clients", m.name)
@@ -269,7 +274,7 @@ func needsSpace(r *http.Request) bool {
 // RestartAPIServerGracefully fakes controlplane/graceful_shutdown.sh. The kubelet starts a new API server at once.
 func (h *Host) RestartAPIServerGracefully([]string) []func() error {
 	return []func() error{func() error {
-		h.clientsSentAway = true
+		h.clientsSentAway, h.APIServerAge = true, 0
 		return nil
 	}}
 }

@@ -16,8 +16,8 @@ var (
 	containers []byte
 )
 
-// Prod returns a new inventory with two balancers, three masters and a worker. Its backups are off,
-// which spares the tests of other subjects their steps.
+// Prod returns a new inventory with two balancers, three masters and a worker. Its backups and renewals
+// are off, which spares the tests of other subjects their steps.
 func Prod() *inventory.Cluster { return parse("prod.yaml", prod) }
 
 // Containers returns an inventory with the raw kubeadm fields that container hosts need.
@@ -36,6 +36,14 @@ func WithBackup(c *inventory.Cluster, fields string) *inventory.Cluster {
 	text := bytes.Replace(prod, []byte("schedule: off"), []byte(fields), 1)
 	with := *c
 	with.Spec.Backup = parse("prod.yaml", text).Spec.Backup
+	return &with
+}
+
+// WithCertificates is WithBackup for the section spec.certificates.
+func WithCertificates(c *inventory.Cluster, fields string) *inventory.Cluster {
+	text := bytes.Replace(prod, []byte("autoRenew: false"), []byte(fields), 1)
+	with := *c
+	with.Spec.Certificates = parse("prod.yaml", text).Spec.Certificates
 	return &with
 }
 

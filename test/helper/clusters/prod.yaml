@@ -7,6 +7,7 @@ spec:
   software: {bundle: bundle.tar}
   pki: {directory: pki}
   backup: {schedule: off} # see WithBackup
+  certificates: {autoRenew: false} # see WithCertificates
   hosts:
     - {name: lb-1, role: load-balancer, address: 198.51.100.11}
     - {name: lb-2, role: load-balancer, address: 198.51.100.12}

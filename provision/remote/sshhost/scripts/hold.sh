@@ -35,11 +35,21 @@ busy() {
 	echo "busy $((now - ${began:-$now})) $holder"
 }
 
+# drop_ballast deletes the file that a master keeps beside the lock's directory,
+# if less than its size is free. Even the lock needs space.
+drop_ballast() {
+	local ballast=${dir%/*}/ballast free size
+	[ -f "$ballast" ] || return 0
+	free=$(stat -f -c '%a * %S' -- "$ballast") && size=$(stat -c %s -- "$ballast") || return 0
+	if (((free) < size)); then rm -f -- "$ballast"; fi
+}
+
 take() {
 	id='' began=''
 	if ! flock -n 9 && busy "$1"; then exit 0; fi
 	if [ "$id" != "$1" ] || [ -z "$began" ]; then began=$(date +%s); fi
 	journal=$journals/$1.jsonl
+	drop_ballast
 	printf '%s\n' "$$ $1 $began" "$2" >"$dir/holder.part" && mv -f "$dir/holder.part" "$dir/holder" || exit 1
 	trap 'rm -f "$dir/holder"' EXIT
 	mine=$2

@@ -68,7 +68,7 @@ type Host struct {
 	Expires      *Expiry  `json:"firstExpiry,omitempty"`
 	// Schedule is a master's backup schedule status; nil if it has no schedule.
 	Schedule *Schedule `json:"schedule,omitempty"`
-	// Renewal is set for a master, and KubeletServing for a node, if the inventory has autoRenew.
+	// Renewal is set for a master, and KubeletServing for a node, unless autoRenew is off.
 	Renewal        *Renewal `json:"renewal,omitempty"`
 	KubeletServing *Expiry  `json:"kubeletServingCertificate,omitempty"`
 	// Watcher is set for a master, if the inventory has alerts.
@@ -148,6 +148,8 @@ type Expiry struct {
 	File     string    `json:"file"`
 	Subject  string    `json:"subject"`
 	NotAfter time.Time `json:"notAfter"`
+
+	NotBefore time.Time `json:"-"`
 }
 
 // Schedule is the state of one of a master's timers.
@@ -159,6 +161,7 @@ type Schedule struct {
 
 	// These are set only for the renewal timer.
 	RenewalConfig   templates.RenewalConfig  `json:"-"`
+	FailingSince    time.Time                `json:"-"`
 	Defragmentation schedule.Defragmentation `json:"-"`
 }
 
@@ -181,8 +184,9 @@ type Renewal struct {
 	// Trouble says why the master cannot be relied on to renew; empty if it can. It is set after judging.
 	Trouble string `json:"trouble,omitempty"`
 
-	Result string `json:"-"` // of the service
-	Err    string `json:"-"` // of the last attempt
+	Result       string    `json:"-"` // of the service
+	Err          string    `json:"-"` // of the last attempt
+	FailingSince time.Time `json:"-"`
 }
 
 // Watcher is the state of the job that sends a master's alerts.

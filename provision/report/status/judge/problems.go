@@ -19,7 +19,8 @@ import (
 // Host thresholds. Package quorum has the thresholds for etcd.
 const (
 	certificateWarn   = 30 * 24 * time.Hour
-	certificateRefuse = 24 * time.Hour // does not block a renewal
+	certificateAlarm  = 7 * 24 * time.Hour // a problem, which blocks nothing
+	certificateRefuse = 24 * time.Hour     // does not block a renewal
 	clockWarn         = 500 * time.Millisecond
 	clockRefuse       = 60 * time.Second // blocks a join
 	diskWarn          = 0.85
@@ -204,10 +205,13 @@ func (c *evaluation) certificates(h facts.Host) {
 	if facts.Renewable(first.File) {
 		x.Text += ": run " + facts.Renew.String()
 	}
-	if x.Refuses {
-		c.Expiring = append(c.Expiring, h)
+	// A short-lived certificate is always near its end, and a kubelet renews its own in the last tenth at the latest.
+	if alarm := min(certificateAlarm, first.NotAfter.Sub(first.NotBefore)/20); !x.Refuses && left >= alarm {
+		c.addCrossing(x)
+		return
 	}
-	c.addCrossing(x)
+	c.Expiring, c.Crossed = append(c.Expiring, h), append(c.Crossed, x)
+	c.problem("%s", x.Text)
 }
 
 // ExpiryText says when the first certificate of a host expires.
@@ -321,6 +325,9 @@ func OneVIPText(h facts.Host) string {
 func (c *evaluation) operations() []quorum.Decision {
 	decisions := quorum.Projections(c.st.Quorum)
 	for _, h := range c.Expiring {
+		if h.Expires.NotAfter.Sub(c.st.At) >= certificateRefuse {
+			continue
+		}
 		for i := range decisions {
 			d := &decisions[i]
 			if d.Allowed && d.Op.Kind != quorum.OpSnapshot && d.Op.Kind != quorum.OpRemoveDead {

@@ -37,6 +37,8 @@ type SafeChange struct {
 type Unprotected struct {
 	Text    string
 	NoTimer bool
+	// RenewalOn is the master whose renewal of certificates fails; "" if the backups do.
+	RenewalOn string
 }
 
 func (c *evaluation) unprotected(u Unprotected) {

@@ -175,7 +175,7 @@ func (p *HostProbe) finish(sent, begin, end, received time.Time, began time.Dura
 	delete(p.PEM, "")
 	rows, _ := pki.Expiry(p.PEM) // damageOn reports a file without a certificate
 	for _, c := range rows {
-		p.Certificates = append(p.Certificates, facts.Expiry{File: c.File, Subject: c.Subject, NotAfter: c.NotAfter})
+		p.Certificates = append(p.Certificates, facts.Expiry{File: c.File, Subject: c.Subject, NotAfter: c.NotAfter, NotBefore: c.NotBefore})
 	}
 }
 

@@ -69,7 +69,7 @@ func (c *hostChecks) renewal(ctx context.Context, h host.Reader) {
 // timerJobs returns the state of each job that the inventory gives the renewal timer, and nil for the other.
 func timerJobs(spec inventory.Spec, s *facts.Schedule) (renewal, defragmentation *facts.Renewal) {
 	if spec.Certificates.AutoRenew {
-		renewal = &facts.Renewal{Timer: s.Timer, At: s.At, Outcome: s.Outcome, Result: s.Result, Err: s.Err}
+		renewal = &facts.Renewal{Timer: s.Timer, At: s.At, Outcome: s.Outcome, Result: s.Result, Err: s.Err, FailingSince: s.FailingSince}
 		if s.RenewalConfig.NoRenewal {
 			renewal.Timer = timerOutdated
 		}
@@ -77,9 +77,9 @@ func timerJobs(spec inventory.Spec, s *facts.Schedule) (renewal, defragmentation
 			renewal.Result = ""
 		}
 	}
-	if spec.Etcd.DefragmentWindow != "" {
+	if hasWindow := spec.Etcd.DefragmentWindow != ""; hasWindow || s.Defragmentation.Err != "" {
 		defragmentation = &facts.Renewal{Timer: s.Timer, At: s.At, Outcome: s.Defragmentation.Outcome, Result: s.Result, Err: s.Defragmentation.Err}
-		if s.Timer != timerMissing && s.RenewalConfig.DefragmentWindow == "" {
+		if hasWindow && s.Timer != timerMissing && s.RenewalConfig.DefragmentWindow == "" {
 			defragmentation.Timer = timerOutdated
 		}
 		if s.Err != "" { // likewise
@@ -111,7 +111,7 @@ func readTimerStatus(ctx context.Context, h host.Reader, config, state, timer, s
 		case "state":
 			var both schedule.RenewalState
 			err = json.Unmarshal([]byte(value), &both)
-			s.State, s.Defragmentation = both.State, both.Defragmentation
+			s.State, s.FailingSince, s.Defragmentation = both.State, both.FailingSince, both.Defragmentation
 		case "timer":
 			s.Timer = value
 		case "result":
