@@ -145,10 +145,25 @@ func (v *validator) argument(path, name string, instead map[string]string) {
 	}
 }
 
+// ownValues are the paths that never change. A configuration that somebody pastes often states them.
+var ownValues = map[string]string{
+	"certificatesDir":          "/etc/kubernetes/pki",
+	"etcd.local.dataDir":       "/var/lib/etcd",
+	"staticPodPath":            "/etc/kubernetes/manifests",
+	"containerRuntimeEndpoint": "unix:///run/containerd/containerd.sock",
+	"grpc.address":             "/run/containerd/containerd.sock",
+}
+
+// IsOwnValue reports whether a raw field that ha-install sets has the value that it would set.
+func IsOwnValue(field string, value any) bool {
+	own, fixed := ownValues[field]
+	return fixed && value == own
+}
+
 func (v *validator) ownedFields(path string, raw map[string]any, fields owned) {
 	for _, field := range fields {
 		kept := v.c.IsAdopted() && slices.Contains(adoptedFields, field.path)
-		if here, _ := lookup(raw, path, field.path); here != "" && !kept {
+		if here, value := lookup(raw, path, field.path); here != "" && !kept && !IsOwnValue(field.path, value) {
 			v.err(here, field.path[strings.LastIndex(field.path, ".")+1:]+" is set by the installer", field.instead)
 		}
 	}

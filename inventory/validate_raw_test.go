@@ -39,6 +39,13 @@ f:27:70: spec.kubeadm.clusterConfiguration.networking.serviceSubnet: serviceSubn
 f:27:84: spec.kubeadm.clusterConfiguration.networking.dnsDomain: dnsDomain is set by the installer; set spec.network.dnsDomain`,
 		},
 		{
+			name: "our own directories",
+			old:  "  software:\n", with: `  kubeadm:
+    clusterConfiguration: {certificatesDir: /etc/kubernetes/pki, etcd: {local: {dataDir: /var/lib/etcd}}}
+  software:
+`,
+		},
+		{
 			name: "directories",
 			old:  "  software:\n", with: `  kubeadm:
     clusterConfiguration: {certificatesDir: /pki, etcd: {local: {dataDir: /etcd}}}

@@ -45,6 +45,9 @@ func parseInventory(file string, data []byte) (*inventory.Cluster, []inventory.I
 	if wrong, is := errors.AsType[*inventory.Errors](err); is && wrong.Read != nil {
 		registerSecrets(file, wrong.Read)
 	}
+	if err := hostlist.RefuseKubeadm(file, data); err != nil {
+		return nil, nil, err
+	}
 	if format := hostlist.Recognize(data); format != "" {
 		return nil, nil, inventory.Join(inventory.Issue{
 			File: file, Line: 1, Column: 1, Message: fmt.Sprintf("this is %s, not an inventory of ha-install", format),

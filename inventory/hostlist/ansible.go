@@ -28,7 +28,8 @@ type ansible struct {
 	complete bool
 	jump     *ansibleHost // Kubespray's bastion, or nil
 	// entries are the files and directories that were read, such as group_vars/all.yml for group_vars/all.
-	entries map[string]string
+	entries   map[string]string
+	tooNested bool // and that has been reported
 }
 
 type group struct {
@@ -61,11 +62,24 @@ func (a *ansible) group(name string) *group {
 }
 
 func (a *ansible) addChild(at place, parent, child *group) {
-	if child.name == "all" || slices.Contains(withAncestors(parent), child) {
+	switch above := withAncestors(parent); {
+	case len(above) > maxNesting:
+		a.refuseNesting(at)
+	case child.name == "all" || slices.Contains(above, child):
 		a.fail(at, "the group "+shown(child.name)+" would contain itself", "remove it from these children")
-	} else if !slices.Contains(child.parents, parent) {
+	case !slices.Contains(child.parents, parent):
 		child.parents = append(child.parents, parent)
 	}
+}
+
+// maxNesting bounds the groups above a group, because every new child and every host walks them all.
+const maxNesting = 200
+
+func (a *ansible) refuseNesting(at place) {
+	if !a.tooNested {
+		a.fail(at, fmt.Sprintf("a group lies within more than %d groups", maxNesting), "nest them less deeply")
+	}
+	a.tooNested = true
 }
 
 func withAncestors(groups ...*group) []*group {

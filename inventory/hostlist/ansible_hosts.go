@@ -8,10 +8,17 @@ import (
 	"strings"
 
 	"github.com/ha-install/ha-install/inventory"
+	"github.com/ha-install/ha-install/inventory/sshjump"
 )
 
 // convert lists the hosts that have a role. It knows the variables of Ansible itself and of Kubespray.
 func (a *ansible) convert() {
+	for _, g := range a.groups {
+		if g.level() > maxNesting {
+			a.refuseNesting(a.start())
+			return
+		}
+	}
 	a.addKubesprayGroups()
 	a.jump = a.kubesprayBastion()
 	var members, taken []member
@@ -173,20 +180,31 @@ func (a *ansible) kubesprayBastion() *ansibleHost {
 
 var proxyJump = regexp.MustCompile(`(?i)(?:-o\s*["']?ProxyJump[= ]["']?|-J\s*)(?:([\w.-]+)@)?([\w.-]+)(?::([0-9]{1,5}))?["']?(?:\s|$)`)
 
-// jumpHost finds a single ProxyJump among the options of ssh.
-func (a *ansible) jumpHost(options *value) *inventory.Bastion {
+var proxyCommand = regexp.MustCompile(`(?i)-o\s*(?:ProxyCommand[= ](?:"([^"]*)"|'([^']*)')|"ProxyCommand[= ]([^"]*)"|'ProxyCommand[= ]([^']*)')`)
+
+// jumpHost finds a single ProxyJump among the options of ssh, or a ProxyCommand that does the same.
+func (a *ansible) jumpHost(options *value) (bastion *inventory.Bastion) {
 	if options.isEmpty() {
 		return nil
 	}
-	m := proxyJump.FindStringSubmatch(options.plain())
-	if m == nil || strings.TrimSpace(m[0]) != strings.TrimSpace(options.plain()) {
+	text, understood := options.plain(), ""
+	if m := proxyCommand.FindStringSubmatch(text); m != nil {
+		understood = m[0]
+		jump, ok := sshjump.FromProxyCommand(strings.Join(m[1:], ""))
+		if ok {
+			bastion = &inventory.Bastion{User: jump.User, Address: jump.Host, Port: jump.Port}
+		} else {
+			a.note(options.place, "ha-install runs no ProxyCommand, so it is not carried over", "if it leads through a jump host, write that as ssh.bastion")
+		}
+	} else if m := proxyJump.FindStringSubmatch(text); m != nil {
+		understood = m[0]
+		port, _ := strconv.Atoi(m[3]) // 0 if there is none
+		bastion = &inventory.Bastion{User: m[1], Address: m[2], Port: port}
+	}
+	if strings.TrimSpace(understood) != strings.TrimSpace(text) {
 		a.note(options.place, "options of ssh other than one ProxyJump are not carried over", "put them in ~/.ssh/config")
 	}
-	if m == nil {
-		return nil
-	}
-	port, _ := strconv.Atoi(m[3]) // 0 if there is none
-	return &inventory.Bastion{User: m[1], Address: m[2], Port: port}
+	return bastion
 }
 
 // kubespraySettings reads what the first master's variables say about the cluster.
@@ -202,7 +220,8 @@ func (a *ansible) kubespraySettings(vars *value) {
 			replaces.used = true
 		}
 	}
-	if vars.get("kube_vip_enabled").isTrue() {
+	forAPI := vars.get("kube_vip_controlplane_enabled") // kube-vip may serve only Services
+	if vars.get("kube_vip_enabled").isTrue() && (forAPI.isEmpty() || forAPI.isTrue()) {
 		a.setEndpoint(vars.get("kube_vip_address"), nil, false)
 	}
 	if a.endpoint.Host == "" {

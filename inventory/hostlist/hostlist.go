@@ -95,6 +95,9 @@ func PathFrom(base, dir string) (string, error) {
 
 // Parse reads a file of any Format. The error is an *inventory.Errors with every problem.
 func Parse(s Source) (*List, error) {
+	if err := RefuseKubeadm(s.Name, s.Data); err != nil {
+		return nil, err
+	}
 	r := &reader{source: s}
 	format, read := r.recognize()
 	if r.Format = format; read != nil {

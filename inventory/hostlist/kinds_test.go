@@ -235,8 +235,8 @@ func TestHostsFromSaysWhatItLeavesOut(t *testing.T) {
 		"  endpoint: {host: 192.0.2.10}\n  loadBalancer: {mode: external}\n  hostsFrom: hosts.ini\n"
 	const masters = "[masters]\n" + hostA
 	for _, r := range []struct{ name, list, more, says string }{
-		{"a host, the bastion and the user", masters + "[gpu_workers]\n" + hostB + "[all:vars]\nansible_ssh_common_args='-o ProxyCommand=\"ssh -W %h:%p jump@192.0.2.5\"'\nansible_user=\"{{ admin }}\"\n", "",
-			"hosts.ini:4:1: warning: left out|hosts.ini:6:1: warning: options of ssh|hosts.ini:7:1: warning: the SSH user is a template"},
+		{"a host, the bastion and the user", masters + "[gpu_workers]\n" + hostB + "[all:vars]\nansible_ssh_common_args='-o ProxyCommand=\"ssh jump@192.0.2.5 nc %h %p\"'\nansible_user=\"{{ admin }}\"\n", "",
+			"hosts.ini:4:1: warning: left out|hosts.ini:6:1: warning: ha-install runs no ProxyCommand|hosts.ini:7:1: warning: the SSH user is a template"},
 		{"settings", masters + "[all:vars]\nkube_version=1.37.3\nkube_pods_subnet=10.233.64.0/18\nkube_network_plugin=cilium\n", "",
 			"f:8:14: warning: spec.hostsFrom: only hosts are read, and hosts.ini has other values for: spec.network.cni.plugin, spec.network.podCIDR;"},
 		{"groups", masters + "[workers]\n" + hostB + "[gpu]\nb\n[ssd]\na\n", "  groups: [{name: ssd}]\n", "spec.groups lacks are not carried over: gpu;"},

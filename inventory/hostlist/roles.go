@@ -1,6 +1,7 @@
 package hostlist
 
 import (
+	"cmp"
 	"regexp"
 	"slices"
 	"strings"
@@ -47,6 +48,20 @@ func roleOf(words []string) inventory.Role {
 		return inventory.RoleWorker
 	}
 	return roleNames[stem(words)]
+}
+
+// roleInName returns the role that a word in a host's name stands for, or "": prod-master-1, control-plane2.
+func roleInName(name string) inventory.Role {
+	parts := words(name)
+	for i := range parts {
+		parts[i] = strings.TrimRight(parts[i], "0123456789")
+	}
+	for i := len(parts) - 1; i >= 0; i-- { // the last one wins: master-lb-1 is a balancer
+		if role := cmp.Or(roleNames[parts[i]], roleNames[strings.Join(parts[max(i-1, 0):i+1], "")]); role != "" {
+			return role
+		}
+	}
+	return ""
 }
 
 // mayBeMasters reports whether a name is that of the masters in some files, and of other machines in others.

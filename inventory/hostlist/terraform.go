@@ -123,7 +123,9 @@ func (r *reader) plainOutputs(values *value) {
 	login := r.login(values.get("ssh_user"), values.get("ssh_port"), values.get("ssh_private_key_file"))
 	login.Bastion = r.bastion(values.first("bastion", "bastion_ip", "bastion_public_ip", "bastion_host"), inventory.SSH{User: cmp.Or(r.user(values.get("bastion_user")), login.User), IdentityFiles: login.IdentityFiles})
 	pools := r.pools(values)
-	masters := slices.ContainsFunc(pools, func(p *pool) bool { return p.role == "" || p.role == inventory.RoleControlPlane && !p.guessed })
+	masters := slices.ContainsFunc(pools, func(p *pool) bool {
+		return p.role == "" || p.byName || p.role == inventory.RoleControlPlane && !p.guessed
+	})
 	for _, p := range pools {
 		if p.guessed && (masters || r.source.noGuess) {
 			continue
@@ -193,6 +195,12 @@ func (r *reader) pool(p *pool, login inventory.SSH) {
 		h := inventory.Host{Role: p.role, SSH: login}
 		if named != nil && !isNumber(named[i]) {
 			h.Name = named[i]
+		}
+		if p.byName {
+			h.Role = cmp.Or(roleInName(h.Name), p.role)
+		}
+		if p.byName && h.Role == "" {
+			r.noteName(some.place, "left out, because the name tells no role", h.Name, "list it in an output such as worker_ips")
 		}
 		groups, at := []string{p.group}, some.place
 		for c := range items {

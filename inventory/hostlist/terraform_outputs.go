@@ -39,6 +39,7 @@ type pool struct {
 	role    inventory.Role // "" if each host has its own
 	group   string
 	guessed bool // the name may mean other machines than masters
+	byName  bool // the output is of any machines, so each host's name may give its role
 	outputs []output
 }
 
@@ -59,7 +60,25 @@ func classify(name string) (p pool, c column, ok bool) {
 	if p.role = roleOf(rest); p.role == "" && mayBeMasters(rest) {
 		p.role, p.guessed = inventory.RoleControlPlane, true
 	}
-	return p, c, p.role != "" || len(rest) > 0 && !slices.ContainsFunc(rest, telling)
+	p.byName = len(rest) > 0 && !slices.ContainsFunc(rest, telling)
+	return p, c, p.role != "" || p.byName
+}
+
+// aboutHosts may end the name of an output whose objects say more than addresses: control_plane_info.
+var aboutHosts = regexp.MustCompile(`(?i)[_-](?:infos?|details|list|map)$`)
+
+// namesMasters reports whether a key of an output is the name of a master.
+func namesMasters(v *value) bool {
+	keys, _ := rows(v)
+	return slices.ContainsFunc(keys, func(key string) bool { return roleInName(key) == inventory.RoleControlPlane })
+}
+
+// hasOwnOutput reports whether an output with a plain name describes the hosts of p.
+func hasOwnOutput(values *value, p pool) bool {
+	return slices.ContainsFunc(values.keys, func(name string) bool {
+		other, _, ok := classify(name)
+		return ok && other.role == p.role && other.group == p.group
+	})
 }
 
 // endpointOutputs name the API's address. The value says whether a balancer exists at it.
@@ -78,7 +97,15 @@ func (r *reader) pools(values *value) (pools []*pool) {
 	for _, name := range values.keys {
 		found, c, ok := classify(name)
 		v := values.fields[name]
-		if !ok || v.used || found.role == "" && !ownRoles(v) {
+		if !ok && all(v, func(item *value) bool { return item.is(mapping) }) {
+			found, c, ok = classify(aboutHosts.ReplaceAllString(name, ""))
+			ok = ok && !hasOwnOutput(values, found)
+		}
+		found.byName = found.byName && namesMasters(v) && !ownRoles(v) && !hasOwnOutput(values, pool{role: inventory.RoleControlPlane})
+		if found.byName && found.role != inventory.RoleWorker {
+			found.role, found.guessed = "", false
+		}
+		if !ok || v.used || found.role == "" && !ownRoles(v) && !found.byName {
 			continue
 		}
 		switch tidy(v, c); {

@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/hashicorp/go-multierror"
+	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
 	kubeproxyv1alpha1 "k8s.io/kube-proxy/config/v1alpha1"
 	kubeletv1beta1 "k8s.io/kubelet/config/v1beta1"
 	"k8s.io/kubernetes/cmd/kubeadm/app/apis/kubeadm"
@@ -97,7 +98,9 @@ func nonNil(errs ...error) []error {
 func checkReserved(c *inventory.Cluster) []error {
 	var errs []error
 	for _, r := range reserved {
-		if kept := c.IsAdopted() && r.path[0] == "clusterName"; !kept && fields.Has(c.Spec.Kubeadm.ClusterConfiguration, r.path) {
+		value, _, _ := unstructured.NestedFieldNoCopy(c.Spec.Kubeadm.ClusterConfiguration, r.path...) // nil for a wrong shape
+		kept := c.IsAdopted() && r.path[0] == "clusterName" || inventory.IsOwnValue(strings.Join(r.path, "."), value)
+		if !kept && fields.Has(c.Spec.Kubeadm.ClusterConfiguration, r.path) {
 			errs = append(errs, fmt.Errorf("spec.kubeadm.clusterConfiguration.%s: cannot be set here: %s", strings.Join(r.path, "."), r.use))
 		}
 	}

@@ -11,6 +11,8 @@ import (
 	"strconv"
 	"strings"
 	"time"
+
+	"github.com/ha-install/ha-install/inventory/sshjump"
 )
 
 var defaultIdentities = []string{"~/.ssh/id_ed25519", "~/.ssh/id_ecdsa", "~/.ssh/id_rsa"}
@@ -41,6 +43,9 @@ func (s Source) settings(t Target, o options) Settings {
 	}
 	if jump := o.unlessNone("proxyjump"); jump != "" {
 		out.Jumps = strings.Split(tokens.Replace(jump), ",")
+	}
+	if jump, ok := sshjump.FromProxyCommand(strings.Join(o["proxycommand"], " ")); ok {
+		out.Jumps, out.ProxyCommand = []string{tokens.Replace(jump.String())}, false
 	}
 	return out
 }

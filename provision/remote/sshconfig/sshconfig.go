@@ -38,7 +38,7 @@ type Settings struct {
 	KnownHosts     []string
 	ConnectTimeout time.Duration // 0 when not set
 	Jumps          []string      // the hops of ProxyJump, nearest first
-	ProxyCommand   bool          // a command makes the connection
+	ProxyCommand   bool          // a command makes the connection, and does more than a jump
 }
 
 // Source is one user's ssh configuration.

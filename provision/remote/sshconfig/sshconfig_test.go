@@ -86,6 +86,7 @@ var configurations = map[string]string{
 	"agents":               "Host a\n IdentityAgent none\nHost b\n IdentityAgent $PLACE\nHost 1*\n IdentityAgent ${PLACE}/%h\nHost *\n IdentityAgent \"~/a b\"",
 	"timeouts":             "Host a\n ConnectTimeout 1m30\nHost b\n ConnectTimeout 2M\nHost *\n ConnectTimeout 5",
 	"jumps":                "Host a\n ProxyJump x,me@y:2,[2001:db8::1]:3\nHost b\n ProxyJump none\nHost *\n ProxyJump %r@gate-%h",
+	"a command that jumps": "Host a\n ProxyCommand ssh -q -W %h:%p -p 2222 u@gate\nHost b\n ProxyCommand ssh -i key -W %h:%p gate",
 	"jump or command":      "Host a\n ProxyCommand nc %h %p\nHost b\n ProxyCommand none\nHost *\n ProxyJump x\n ProxyCommand nc",
 }
 

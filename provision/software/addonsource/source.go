@@ -226,6 +226,13 @@ func (s *Source) eachFile(use func(name string, data []byte) error) error {
 		}
 		return use(s.Location(), s.content)
 	}
+	if dir := s.kustomizationDir(); dir != "" {
+		built, err := s.kustomize(dir)
+		if err != nil {
+			return err
+		}
+		return use(s.Location()+" (built)", built)
+	}
 	files, size, err := s.files()
 	if err == nil {
 		err = usertext.ManifestLimit.Check(s.Location(), size)
@@ -280,8 +287,8 @@ func (s *Source) decode(name string, data []byte) error {
 	if s.Chart != "" {
 		return nil
 	}
-	if strings.HasPrefix(filepath.Base(name), "kustomization.") {
-		return fmt.Errorf("%s: kustomize is not run; give the output of kubectl kustomize", name)
+	if isKustomization(name) {
+		return fmt.Errorf("%s is a kustomization; to build it, name its directory as the manifest, on this machine", name)
 	}
 	objects, doubts, err := decodeManifest(data)
 	if err == nil && len(s.objects)+len(objects) > usertext.MaxObjects {

@@ -76,7 +76,7 @@ func TestManifests(t *testing.T) {
 		"Namespace x/ns |":                     {Manifest: server.URL, Namespace: "x"},
 		"sha256":                               {Manifest: server.URL, SHA256: strings.Repeat("0", 64)},
 		"has no objects":                       {Manifest: write(t, nil)},
-		"kubectl kustomize":                    {Manifest: write(t, map[string]string{"kustomization.yaml": ""})},
+		"kustomization.yaml":                   {Manifest: write(t, map[string]string{"kustomization.yaml": ""})},
 		"no such file":                         {Manifest: "gone.yaml"},
 	} {
 		a.Name = "addon"
