@@ -12,6 +12,28 @@ import (
 	"github.com/ha-install/ha-install/inventory/usertext"
 )
 
+// otherToolsVerbs has ours for the verbs that people know from kubectl, etcdctl, Helm, Terraform and other installers.
+var otherToolsVerbs = map[string]string{
+	"diff":           "ha-install plan",
+	"install":        "ha-install apply",
+	"join":           "ha-install apply",
+	"destroy":        "ha-install reset",
+	"uninstall":      "ha-install reset",
+	"health":         "ha-install status",
+	"drain":          "ha-install maintenance begin",
+	"rollback":       "ha-install upgrade back, or ha-install restore",
+	"snapshot":       "ha-install backup create",
+	"backup restore": "ha-install restore",
+	"etcd backup":    "ha-install backup create",
+	"etcd snapshot":  "ha-install backup create",
+	"etcd restore":   "ha-install restore",
+}
+
+// VerbName returns the words of a verb after the program's name, such as "etcd members".
+func VerbName(c *cobra.Command) string {
+	return strings.TrimSpace(strings.TrimPrefix(c.CommandPath(), c.Root().Name()))
+}
+
 // Group makes c a parent of other verbs. Alone it prints its help; an unknown verb
 // is a usage error.
 func Group(c *cobra.Command) {
@@ -20,7 +42,9 @@ func Group(c *cobra.Command) {
 			return nil
 		}
 		hint := fmt.Sprintf("see %q", c.CommandPath()+" --help")
-		if near := c.SuggestionsFor(args[0]); len(near) > 0 {
+		if ours, known := otherToolsVerbs[strings.TrimSpace(VerbName(c)+" "+args[0])]; known {
+			hint = "did you mean " + ours + "?"
+		} else if near := c.SuggestionsFor(args[0]); len(near) > 0 {
 			hint = "did you mean " + strings.Join(near, " or ") + "?"
 		}
 		return &exitcode.UsageError{Err: fmt.Errorf("unknown command %q for %q; %s", args[0], c.CommandPath(), hint)}
@@ -41,6 +65,10 @@ func UsageArgs(check cobra.PositionalArgs) cobra.PositionalArgs {
 // InventoryArg makes c accept exactly one inventory file.
 func InventoryArg(c *cobra.Command) *cobra.Command {
 	c.Args = func(c *cobra.Command, args []string) error {
+		if len(args) == 0 {
+			return &exitcode.UsageError{Err: fmt.Errorf("%s takes one inventory file, got 0 arguments, and the working directory has no %s",
+				c.CommandPath(), DefaultInventory)}
+		}
 		if len(args) != 1 {
 			return &exitcode.UsageError{Err: fmt.Errorf("%s takes one inventory file, got %d arguments; see %q", c.CommandPath(), len(args), c.CommandPath()+" --help")}
 		}

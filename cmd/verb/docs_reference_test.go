@@ -103,33 +103,10 @@ type verbReference struct {
 }
 
 // explainedIn has the verbs whose page covers what their help describes. The reference links there instead of repeating it.
-var explainedIn = map[string]string{
-	"adopt":                            "adopt.md",
-	"apply":                            "install.md",
-	"certs renew":                      "certificates.md#renewing-certificates",
-	"certs rotate-ca":                  "certificates.md#new-cas",
-	"certs rotate-encryption-key":      "keys.md#the-key-for-secrets",
-	"certs rotate-service-account-key": "keys.md#the-key-for-service-accounts",
-	"drill":                            "drill.md",
-	"etcd alarms disarm":               "etcd.md#the-database-is-full",
-	"etcd defragment":                  "etcd.md#defragmenting",
-	"init":                             "inventory.md",
-	"inventory":                        "unfinished.md#the-cluster-knows-its-inventory",
-	"maintenance begin":                "maintenance.md#take-a-host-out-of-service",
-	"maintenance end":                  "maintenance.md#return-it-to-service",
-	"migrate addresses":                "addresses.md",
-	"migrate endpoint":                 "endpoint.md",
-	"migrate network":                  "cilium.md#from-flannel-to-cilium",
-	"plan":                             "runs.md",
-	"reboot":                           "maintenance.md#reboots-and-system-updates",
-	"recover":                          "recovery.md#quorum-is-lost",
-	"remove":                           "install.md#removing-hosts",
-	"replace":                          "recovery.md#a-master-is-lost",
-	"restore":                          "recovery.md#back-to-a-backup",
-	"shutdown":                         "maintenance.md#shut-the-cluster-down",
-	"start":                            "maintenance.md#start-it-again",
-	"status":                           "status.md",
-	"upgrade":                          "upgrade.md",
+var explainedIn = []string{
+	"adopt", "apply", "certs renew", "certs rotate-ca", "certs rotate-encryption-key", "certs rotate-service-account-key", "drill",
+	"etcd alarms disarm", "etcd defragment", "init", "inventory", "maintenance begin", "maintenance end", "migrate addresses",
+	"migrate endpoint", "migrate network", "plan", "reboot", "recover", "remove", "replace", "restore", "shutdown", "start", "status", "upgrade",
 }
 
 // sharedPassage is a text in the help of several verbs.
@@ -156,10 +133,10 @@ func TestReferenceOfTheVerbsIsCurrent(t *testing.T) {
 		r.contents() + "\n## Flags of every verb\n\n" + fenced(r.root.PersistentFlags().FlagUsages()) +
 		"\n## Shared flags\n\nEach verb names those that it takes.\n\n" + fenced(r.flags.FlagUsages())
 	for _, p := range r.passages {
-		page += "\n## " + p.heading + "\n\n" + fenced(p.text)
+		page += "\n## " + p.heading + "\n\n" + fenced(strings.Replace(p.text, progress.EventHelp, progress.EventKinds, 1))
 	}
 	for _, c := range r.verbs {
-		page += "\n## " + verbName(c) + "\n\n" + r.section(c)
+		page += "\n## " + cli.VerbName(c) + "\n\n" + r.section(c)
 	}
 	golden.Check(t, "../../docs/reference-verbs.md", []byte(page))
 }
@@ -178,10 +155,6 @@ func availableVerbs(parent *cobra.Command) (all []*cobra.Command) {
 	return all
 }
 
-func verbName(c *cobra.Command) string {
-	return strings.TrimPrefix(c.CommandPath(), c.Root().Name()+" ")
-}
-
 func anchorOf(heading string) string {
 	return "#" + strings.ReplaceAll(strings.ToLower(heading), " ", "-")
 }
@@ -197,7 +170,7 @@ func (r verbReference) contents() string {
 				top = top.Parent()
 			}
 			if top.GroupID == task.ID {
-				links = append(links, fmt.Sprintf("[`%s`](%s)", verbName(c), anchorOf(verbName(c))))
+				links = append(links, fmt.Sprintf("[`%s`](%s)", cli.VerbName(c), anchorOf(cli.VerbName(c))))
 			}
 		}
 		table += "| " + cmp.Or(task.ID, "Others") + " | " + strings.Join(links, ", ") + " |\n"
@@ -262,7 +235,7 @@ func (r verbReference) section(c *cobra.Command) string {
 		}
 	}
 	help = strings.TrimSpace(help)
-	page, explained := explainedIn[verbName(c)]
+	page, explained := pageOf(c), slices.Contains(explainedIn, cli.VerbName(c))
 	if explained {
 		_, fields, hasJSON := strings.Cut(help, "-o json prints one object")
 		help = c.Short + "."

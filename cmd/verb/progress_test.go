@@ -30,7 +30,7 @@ func TestEveryKindIsDocumented(t *testing.T) {
 		"run", "summary", phase.Workflow, phase.Started, phase.Waiting, phase.Output, phase.Progress, phase.Notice,
 		phase.Undoing, phase.Finished, phase.Skipped, phase.Failed, phase.Stopping, phase.Stopped,
 	} {
-		if !strings.Contains(progress.EventHelp, "\n  "+string(kind)+" ") {
+		if _, out, _ := run(t, "", "help", "events"); !strings.Contains(out, "\n  "+string(kind)+" ") {
 			t.Errorf("the kind %s is not in the help", kind)
 		}
 	}

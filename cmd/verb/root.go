@@ -103,7 +103,7 @@ func resumeCommand(args []string) string {
 func Commands() *cobra.Command {
 	root := newRoot()
 	strictHelp(root)
-	root.Long += "\n\n" + exitcode.Help // a help topic gets no man page
+	root.Long += "\n\n" + exitcode.Help + "\n\n" + progress.EventKinds // a help topic gets no man page
 	return root
 }
 
@@ -147,18 +147,17 @@ before and after every change.`,
 	root.AddCommand(newVersion(), newAlerts())
 	cli.Group(root)
 	readNumbersAlike(root)
-	usage := root.UsageFunc()
-	root.SetUsageFunc(func(c *cobra.Command) error {
-		c.Flags().VisitAll(plainSwitch)
-		return usage(c)
-	})
+	shareHabits(root)
+	root.SetHelpFunc(showHelp)
 	return root
 }
 
-// plainSwitch keeps "[=true|false]" out of a flag's help, by hiding the value's IsBoolFlag.
-func plainSwitch(f *pflag.Flag) {
-	if f.Value.Type() == "bool" {
-		f.Value = struct{ pflag.Value }{f.Value}
+// shareHabits gives c and all verbs below it what their command lines have in common.
+func shareHabits(c *cobra.Command) {
+	cli.AllowDefaultInventory(c)
+	cli.SpellPlanAsDryRun(c)
+	for _, sub := range c.Commands() {
+		shareHabits(sub)
 	}
 }
 
@@ -176,6 +175,8 @@ func addTask(root *cobra.Command, task string, verbs ...*cobra.Command) {
 func strictHelp(root *cobra.Command) {
 	root.AddCommand(&cobra.Command{
 		Use: "exit-codes", Short: "What each exit code means", Long: exitcode.Help, Args: cli.UsageArgs(cobra.NoArgs),
+	}, &cobra.Command{
+		Use: "events", Short: "What a run prints with -o json", Long: progress.EventKinds, Args: cli.UsageArgs(cobra.NoArgs),
 	})
 	root.InitDefaultCompletionCmd()
 	root.InitDefaultHelpCmd()

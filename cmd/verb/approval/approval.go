@@ -15,11 +15,15 @@ import (
 type PlanApproval struct {
 	File     string // a saved plan, approved earlier
 	Yes      bool   // approve any plan
+	DryRun   bool   // only show the plan
 	terminal bool   // a prompt is possible
 }
 
 // Run gets the task's plan approved, runs it and reports the result.
 func (a PlanApproval) Run(c *cobra.Command, args []string, t Task) error {
+	if a.DryRun {
+		return t.planOnly(c)
+	}
 	a.terminal = cli.OnTerminal(c)
 	return t.run(c, args, a.approve)
 }

@@ -12,26 +12,22 @@ import (
 type TaskFlags struct {
 	progress.RunFlags
 	approval PlanApproval
-	planOnly bool // --plan
 }
 
 // Add adds the output flags, --plan and --yes to c.
 func (f *TaskFlags) Add(c *cobra.Command) {
 	f.RunFlags.Add(c)
-	c.Flags().BoolVar(&f.planOnly, "plan", false, "only show the plan; change nothing")
+	c.Flags().BoolVar(&f.approval.DryRun, "plan", false, "only show the plan; change nothing")
 	c.Flags().BoolVar(&f.approval.Yes, "yes", false, "do not ask for confirmation")
 	c.MarkFlagsMutuallyExclusive("yes", "plan")
 }
 
 // PlanOnly reports whether --plan is set.
-func (f *TaskFlags) PlanOnly() bool { return f.planOnly }
+func (f *TaskFlags) PlanOnly() bool { return f.approval.DryRun }
 
 // Run runs the task with these flags once it is approved, or only shows its plan.
 func (f *TaskFlags) Run(c *cobra.Command, args []string, t Task) error {
 	t.Flags = f.RunFlags
-	if f.planOnly {
-		return t.planOnly(c)
-	}
 	return f.approval.Run(c, args, t)
 }
 

@@ -16,8 +16,11 @@ import (
 // meanings.
 const eventSchema = 1
 
-// EventHelp documents the stream in the help of each verb that prints it.
-const EventHelp = `-o json prints one JSON object per line. The kinds are:
+// EventHelp is in the help of each verb that prints the stream.
+const EventHelp = `-o json prints one JSON object per line, as "ha-install help events" explains.`
+
+// EventKinds documents the stream.
+const EventKinds = `-o json prints one JSON object per line. The kinds are:
 
   run        first: schema (1), command, cluster, version, time, hosts
   workflow   the planned phases, in stages; those of a parallel stage may overlap
