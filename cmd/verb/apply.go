@@ -82,6 +82,7 @@ func newApply() *cobra.Command {
 	c.Flags().BoolVar(&approve.Yes, "yes", false, "do not ask for confirmation")
 	c.Flags().StringVar(&approve.File, "plan", "", "run this saved plan; refuse if it is out of date")
 	_ = c.MarkFlagFilename("plan", "json") // cannot fail: the flag exists
+	cli.DryRunFlag(c, &approve.DryRun)
 	c.MarkFlagsMutuallyExclusive("yes", "plan")
 	addApplyOptions(c, &options)
 	c.RunE = func(c *cobra.Command, args []string) error {
@@ -101,7 +102,7 @@ func newApply() *cobra.Command {
 		if err := approve.Run(c, args, task); err != nil {
 			return err
 		}
-		if flags.Output == "text" {
+		if flags.Output == "text" && !approve.DryRun {
 			fmt.Fprintf(c.OutOrStdout(), "\nkubeconfig:  ha-install kubeconfig %s\nstatus:      ha-install status %[1]s\n", cli.Path(args[0]))
 			fmt.Fprint(c.OutOrStdout(), productionLacks(cluster), alertsLack(cluster), postponed)
 		}

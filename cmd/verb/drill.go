@@ -13,6 +13,7 @@ import (
 
 	"github.com/ha-install/ha-install/cmd/cli"
 	"github.com/ha-install/ha-install/cmd/cli/exitcode"
+	"github.com/ha-install/ha-install/cmd/verb/approval"
 	"github.com/ha-install/ha-install/cmd/view/progress"
 	"github.com/ha-install/ha-install/cmd/view/tables"
 	"github.com/ha-install/ha-install/inventory"
@@ -90,6 +91,7 @@ type drillFlags struct {
 	limits    drill.Thresholds
 	urls      urlFlags
 	verbose   bool
+	dryRun    bool
 }
 
 // The range of --rate. Below it, clients would not finish their first writes in time.
@@ -130,6 +132,7 @@ func (f *drillFlags) add(c *cobra.Command) {
 	seconds(&f.limits.Recovery, "max-recovery", "the longest time from the repair until the cluster is healthy")
 	flags.IntVar(&f.limits.FailedWrites, "max-failed-writes", f.limits.FailedWrites, "the most failed writes per client; -1 for no limit")
 	f.urls.add(c)
+	cli.DryRunFlag(c, &f.dryRun)
 	flags.BoolVarP(&f.verbose, "verbose", "v", false, "show more detail")
 	flags.Bool("debug", false, "log every remote command to standard error, with duration and byte counts but no data")
 }
@@ -172,6 +175,10 @@ func (f *drillFlags) run(c *cobra.Command, args []string) error {
 	}
 	if options.Scenarios, err = f.withZones(c, cluster, scenarios); err != nil {
 		return err
+	}
+	if f.dryRun {
+		shown := progress.RunFlags{Output: f.output, Verbose: f.verbose}
+		return approval.Task{Workflow: drill.Preview(options), Cluster: cluster, Base: base, Flags: shown}.ShowPlan(c)
 	}
 	if err := cli.ConfirmName(c, cluster.Metadata.Name, f.confirm, "injects failures into the running cluster, one at a time"); err != nil {
 		return err

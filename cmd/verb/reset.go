@@ -18,7 +18,7 @@ func newReset() *cobra.Command {
 	var confirm string
 	var snapshot backupcmd.SnapshotFlags
 	var options reset.Options
-	var evenAdopted bool
+	var evenAdopted, dryRun bool
 	c := cli.InventoryArg(&cobra.Command{
 		Use:   "reset INVENTORY",
 		Short: "Remove the cluster from all its hosts",
@@ -36,6 +36,7 @@ An adopted cluster also needs --even-if-adopted.
 	})
 	flags.Add(c)
 	c.Flags().StringVar(&confirm, "confirm", "", "confirm with the cluster's name instead of typing it")
+	cli.DryRunFlag(c, &dryRun)
 	snapshot.AddLocal(c)
 	c.Flags().BoolVar(&options.NoBackup, "no-backup", false, "do not take a backup first")
 	c.Flags().BoolVar(&evenAdopted, "even-if-adopted", false, "also remove a cluster that ha-install did not make")
@@ -52,13 +53,17 @@ An adopted cluster also needs --even-if-adopted.
 		if options.Backup, err = snapshot.Options(cluster, base); err != nil {
 			return err
 		}
+		task := approval.Task{
+			Workflow: reset.Workflow(options), Cluster: cluster, Base: base, Flags: flags,
+			Unchanged: "nothing was taken down: no host in the inventory is marked as part of cluster " + cluster.Metadata.Name,
+		}
+		if dryRun {
+			return task.ShowPlan(c)
+		}
 		if err := cli.ConfirmName(c, cluster.Metadata.Name, confirm, "removes the cluster from all its hosts"); err != nil {
 			return err
 		}
-		return approval.Task{
-			Workflow: reset.Workflow(options), Cluster: cluster, Base: base, Flags: flags,
-			Unchanged: "nothing was taken down: no host in the inventory is marked as part of cluster " + cluster.Metadata.Name,
-		}.Run(c, args)
+		return task.Run(c, args)
 	}
 	return c
 }

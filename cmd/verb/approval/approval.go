@@ -1,6 +1,7 @@
 package approval
 
 import (
+	"errors"
 	"fmt"
 
 	"github.com/spf13/cobra"
@@ -21,8 +22,11 @@ type PlanApproval struct {
 
 // Run gets the task's plan approved, runs it and reports the result.
 func (a PlanApproval) Run(c *cobra.Command, args []string, t Task) error {
+	if a.DryRun && a.File != "" {
+		return &exitcode.UsageError{Err: errors.New("--dry-run makes a new plan, so it cannot be used with --plan FILE")}
+	}
 	if a.DryRun {
-		return t.planOnly(c)
+		return t.ShowPlan(c)
 	}
 	a.terminal = cli.OnTerminal(c)
 	return t.run(c, args, a.approve)

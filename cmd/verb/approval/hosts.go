@@ -28,7 +28,7 @@ type HostApproval struct {
 func (a HostApproval) Run(c *cobra.Command, args []string, t Task) error {
 	switch {
 	case a.PlanOnly:
-		return t.planOnly(c)
+		return t.ShowPlan(c)
 	case a.Confirm != "":
 		if !a.named(a.Confirm) {
 			return a.wrongName(a.Confirm)

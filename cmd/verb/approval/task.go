@@ -78,8 +78,8 @@ func warnings(c *cobra.Command) func(string) {
 	}
 }
 
-// planOnly implements --plan.
-func (t Task) planOnly(c *cobra.Command) error {
+// ShowPlan implements --plan.
+func (t Task) ShowPlan(c *cobra.Command) error {
 	plan, err := t.Plan(c)
 	if err != nil {
 		return err

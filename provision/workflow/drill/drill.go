@@ -29,13 +29,25 @@ func Run(ctx context.Context, s *session.Session, o Options, run *phase.Runner) 
 	return d.report, err
 }
 
+// Preview returns a workflow whose plan shows the drill. It is not for running: only Run measures and cleans up.
+func Preview(o Options) session.Workflow {
+	return session.Workflow{Verb: "drill", Open: func(_ context.Context, s *session.Session) (session.Job, error) {
+		d := &drillRun{Session: s, options: o}
+		return session.Job{Stages: d.stages}, s.RequireAll()
+	}}
+}
+
 func (d *drillRun) run(ctx context.Context, run *phase.Runner) (err error) {
 	defer func() { err = errors.Join(err, d.deleteNamespace(ctx, run)) }()
-	return run.Run(ctx, []phase.Stage{
+	return run.Run(ctx, d.stages())
+}
+
+func (d *drillRun) stages() []phase.Stage {
+	return []phase.Stage{
 		phase.One(d.ready()),
 		phase.One(d.createNamespace()),
 		phase.InSequence(d.options.Scenarios, d.scenario),
-	})
+	}
 }
 
 // ready requires a healthy cluster before the first failure.
@@ -51,5 +63,8 @@ func (d *drillRun) scenario(sc Scenario) phase.Phase {
 		Do:          func(ctx context.Context) error { return d.runScenario(ctx, sc) },
 		Gate:        []phase.Check{d.clusterHealthy(), gate.Quorum(d.Session, "after drill "+sc.Name)},
 		GateTimeout: drillRecoveryTimeout,
+		Explain: func(context.Context) ([]phase.Change, error) {
+			return []phase.Change{{Kind: phase.ChangeRun, Name: "a failure", Text: sc.Fails}}, nil
+		},
 	}
 }
