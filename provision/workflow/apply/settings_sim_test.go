@@ -10,6 +10,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/ha-install/ha-install/inventory"
 	"github.com/ha-install/ha-install/provision/base/failure"
@@ -290,6 +291,7 @@ func TestApplyRepairsAMasterThatAKilledRolloutLeftDown(t *testing.T) {
 	fakeclock.Run(t, func(t *testing.T) {
 		w := killed.SlowWorld(t, c)
 		reject(w)
+		time.Sleep(time.Minute) // the master's script ends by itself
 		if plan, err := scenario.PlanOf(t.Context(), t, w, withSettings(c, 200), dir); err != nil || plan.NoChanges() {
 			t.Errorf("the plan: %v", err)
 		}

@@ -8,7 +8,6 @@ import (
 	"regexp"
 	"slices"
 	"strings"
-	"sync"
 
 	corev1 "k8s.io/api/core/v1"
 
@@ -45,18 +44,21 @@ func ReadRollout(ctx context.Context, k *node.Kit, o Options) (*Rollout, error) 
 	r := &Rollout{u: upgradeWith(k, o)}
 	r.u.rollout = r
 	var storedErr error
-	stored := sync.OnceValue(func() storedDifferences {
+	known := make(chan struct{})
+	go func() {
+		defer close(known)
 		r.stored, storedErr = r.u.compareConfigMaps(ctx)
+	}()
+	stored := func() storedDifferences {
+		<-known
 		return r.stored
-	})
-	var asking sync.WaitGroup
-	asking.Go(func() { stored() })
+	}
 	running, _ := k.SplitByInService(k.Connected(k.Remaining(k.Cluster.Nodes())))
 	var err error
 	r.nodes, err = session.Gather(ctx, k.Session, running, func(ctx context.Context, ih inventory.Host, _ host.Host) (nodeDifference, error) {
 		return r.u.compareNode(ctx, ih, stored)
 	})
-	asking.Wait()
+	<-known
 	if errors.Is(storedErr, errUnreadable) {
 		r.unreadable, storedErr = storedErr, nil
 	}
