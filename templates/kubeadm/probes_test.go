@@ -41,7 +41,7 @@ func patchedByKubeadm(t *testing.T, c *inventory.Cluster, name string) (before, 
 }
 
 func TestKubeadmAppliesOurProbes(t *testing.T) {
-	c := clusters.Prod()
+	c := clusters.Prod().WithDefaults(inventory.Defaults{}) // which add requests
 	for name, want := range map[string]struct {
 		startup, liveness int32
 		path              string

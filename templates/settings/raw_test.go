@@ -131,6 +131,7 @@ func TestAVolumeReplacesTheOneAtItsMountPath(t *testing.T) {
 }
 
 func TestEmptySectionsKeepTheInstallersSettings(t *testing.T) {
+	older := false
 	documents := func(section string) string {
 		c := setup{}.parse(t, "")
 		c.Spec.Kubeadm = inventory.Kubeadm{}
@@ -142,6 +143,9 @@ func TestEmptySectionsKeepTheInstallersSettings(t *testing.T) {
 			}
 			c = parsed
 		}
+		if older {
+			c = c.WithDefaults(inventory.Defaults{})
+		}
 		text, err := kubeadm.InitDocuments(c, c.Spec.Hosts[1], kubeadm.Init{EtcdExisting: true, InitialCluster: "cp-1=a,cp-2=b"})
 		if err != nil {
 			t.Fatal(err)
@@ -151,7 +155,8 @@ func TestEmptySectionsKeepTheInstallersSettings(t *testing.T) {
 	sections := []string{"clusterConfiguration: null", "clusterConfiguration: {}", "kubeletConfiguration: null", "kubeProxyConfiguration: {}",
 		"clusterConfiguration: {apiServer: {}}", "clusterConfiguration: {etcd: {local: {}}}"}
 	for _, empty := range []string{"null", "[]"} {
-		for _, section := range []string{"apiServer: {certSANs: %s}", "controllerManager: {extraArgs: %s}", "scheduler: {extraArgs: %s}", "etcd: {local: {extraArgs: %s}}"} {
+		for _, section := range []string{"apiServer: {certSANs: %s}", "apiServer: {extraVolumes: %s}",
+			"controllerManager: {extraArgs: %s}", "scheduler: {extraArgs: %s}", "etcd: {local: {extraArgs: %s}}"} {
 			sections = append(sections, "clusterConfiguration: {"+fmt.Sprintf(section, empty)+"}")
 		}
 	}
@@ -163,11 +168,16 @@ func TestEmptySectionsKeepTheInstallersSettings(t *testing.T) {
 			t.Errorf("%s:\n%s", section, diff)
 		}
 	}
-	// Clusters were made like this, and a new master must be like their others.
+	// Clusters without defaults were made like this, and a new master must be like their others.
 	for _, section := range []string{"apiServer: null", "apiServer: {extraArgs: null}", "apiServer: {extraArgs: []}"} {
+		if diff := cmp.Diff(documents(""), documents("clusterConfiguration: {"+section+"}")); diff != "" {
+			t.Errorf("%s:\n%s", section, diff)
+		}
+		older = true
 		if strings.Contains(documents("clusterConfiguration: {"+section+"}"), "encryption-provider-config") {
 			t.Errorf("%s: the API server encrypts", section)
 		}
+		older = false
 	}
 }
 

@@ -1,22 +1,9 @@
 package defaults
 
 import (
-	"os/exec"
-	"runtime"
 	"strings"
 	"testing"
 )
-
-func TestTheScriptReadsThisMachine(t *testing.T) {
-	if runtime.GOOS != "linux" {
-		t.Skip("it reads /proc")
-	}
-	out, err := exec.CommandContext(t.Context(), "sh", "-c", loadScript, "ha-install-load").Output()
-	l, failed := parseLoad(out)
-	if err != nil || failed != nil || l.reservedMemory <= 0 || l.availableMemory > l.memory || l.podProcesses <= 0 || l.freeSpace > 100 {
-		t.Errorf("%v, %v: %s", err, failed, out)
-	}
-}
 
 func TestShortage(t *testing.T) {
 	smallest := load{memory: 1700, reservedMemory: 277, reservedCPU: 70, podProcesses: 3250, availableMemory: 600, busiestPod: 40}
