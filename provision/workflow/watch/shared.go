@@ -32,6 +32,8 @@ const (
 	// leaseSeconds outlasts the slowest round, and is well within the wait for a dead master.
 	leaseSeconds = 35
 	etcdTimeout  = 4 * time.Second
+	// storeAttempts suffice, because the masters write the ledger only when they have news.
+	storeAttempts = 3
 )
 
 // report is what a master tells the others of itself.
@@ -196,7 +198,7 @@ func (s *shared) read(ctx context.Context) (board, error) {
 func (s *shared) store(ctx context.Context, b board, l alert.Ledger) error {
 	ctx, cancel := context.WithTimeout(clientv3.WithRequireLeader(ctx), etcdTimeout)
 	defer cancel()
-	for {
+	for range storeAttempts {
 		value, err := json.Marshal(storedLedger{b.cluster, l})
 		if err != nil || bytes.Equal(value, b.ledgerValue) {
 			return err
@@ -211,6 +213,7 @@ func (s *shared) store(ctx context.Context, b board, l alert.Ledger) error {
 		}
 		l.Merge(b.ledger)
 	}
+	return errors.New("other masters keep writing the ledger")
 }
 
 // resign ends this master's lease, so that the next master sends. This one then queues behind the others.
