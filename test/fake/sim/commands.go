@@ -30,7 +30,7 @@ type unitKind struct {
 }
 
 func unitKinds() map[string]unitKind {
-	return map[string]unitKind{
+	kinds := map[string]unitKind{
 		"containerd.service":           {needs: []string{"/usr/local/bin/containerd", "/etc/systemd/system/containerd.service"}, config: "/etc/containerd"},
 		"kubelet.service":              {needs: []string{"/usr/local/bin/kubelet", "/etc/systemd/system/kubelet.service"}, config: "/etc/systemd/system/kubelet.service.d"},
 		"haproxy.service":              {from: "haproxy", config: "/etc/haproxy"},
@@ -42,10 +42,12 @@ func unitKinds() map[string]unitKind {
 		templates.RenewalService:       {needs: templates.RenewalUnits()[:2]},
 		templates.ReceiveSocket:        {needs: templates.ReceiveUnits(), config: "/etc/systemd/system"},
 		"hainstall-tunnel.service":     {needs: []string{"/etc/systemd/system/hainstall-tunnel.service"}, config: "/usr/local/libexec"},
-		"systemd-timesyncd.service":    {needs: []string{"/usr/lib/systemd/system/systemd-timesyncd.service"}},
-		"ntpsec.service":               {needs: []string{"/usr/lib/systemd/system/ntpsec.service"}},
 		"systemd-modules-load.service": {from: "dpkg", config: "/etc/modules-load.d"},
 	}
+	for name := range strings.FieldsSeq("chronyd chrony systemd-timesyncd ntpsec ntpd ntp openntpd ntpd-rs timemaster phc2sys") {
+		kinds[name+".service"] = unitKind{needs: []string{"/usr/lib/systemd/system/" + name + ".service"}}
+	}
+	return kinds
 }
 
 // failure returns the error of a command that exited with a non-zero code.
