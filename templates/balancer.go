@@ -85,6 +85,8 @@ type balancerView struct {
 	Frontends                        []frontend
 	MaxConnections, APIConnections   int
 	Peers                            []string
+	Roster                           string   // the backend that tells a booting host whether it is Known
+	Known                            []string // also masters, which a change of the mode makes balancers
 	Ahead, OverIPv6                  bool
 	EtcdProbe, ReachProbe            string
 	Detours                          []detour
@@ -141,14 +143,14 @@ func BalancerFiles(c *inventory.Cluster, h inventory.Host, b Balancer) ([]File, 
 	}
 	check := embedded("check-haproxy", KeepalivedCheckPath)
 	check.Mode = 0o755
-	return []File{
+	return append([]File{
 		{Path: HAProxyCAPath, Mode: 0o644, Content: b.CAPEM},
 		{Path: HAProxyConfigPath, Mode: 0o644, Content: haproxy},
 		check,
 		keepalived,
 		embedded("restart-always.conf", haproxyDropIn),
 		embedded("restart-always.conf", "/etc/systemd/system/keepalived.service.d/10-ha-install.conf"),
-	}, nil
+	}, guardFiles("keepalived", "perl", KeepalivedGuardPath)...), nil
 }
 
 const haproxyDropIn = "/etc/systemd/system/haproxy.service.d/10-ha-install.conf"
@@ -216,6 +218,8 @@ func newBalancerView(c *inventory.Cluster, h inventory.Host, b Balancer) balance
 		view.Frontends = append(view.Frontends, frontend{f, FrontendPrefix + f.Name, bind(c, f.Port), servers(c.Targets(f), f.NodePort())})
 		view.MaxConnections += f.Connections()
 	}
+	view.Roster = HAProxyRoster
+	view.Known = inventory.HostNames(slices.Concat(c.ControlPlanes(), inventory.DedicatedBalancers(c.Spec.Hosts)))
 	for _, peer := range append(c.Balancers(), b.Guests...) {
 		if peer.Name != h.Name {
 			view.Peers = append(view.Peers, peer.InternalAddress)

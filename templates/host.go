@@ -3,6 +3,7 @@ package templates
 import (
 	"embed"
 	"fmt"
+	"slices"
 	"strings"
 
 	"github.com/ha-install/ha-install/inventory"
@@ -48,7 +49,7 @@ func HostFiles(c *inventory.Cluster, h inventory.Host, bundled ...string) ([]Fil
 		if err != nil {
 			return nil, fmt.Errorf("%s: %w", h.Name, err)
 		}
-		list = append(list, own...)
+		list = slices.Concat(list, own, guardFiles("kubelet", "sh", KubeletGuardPath))
 	}
 	return list, nil
 }

@@ -40,10 +40,10 @@ the host is off and will stay off. recover refuses if any host reaches it on any
 Lost masters are removed from the balancers. Reinstalled masters join at the end, as
 in apply, or in a later run.
 
-Old members that come back cannot merge with the new cluster. They may serve their old
-data among themselves. The balancers that recover has updated send no clients to them,
-but with "mode: masters" an old master is a balancer too, and can take the VIP. Run
-recover again: it moves their data aside, resets their hosts and joins them.
+Old members that come back cannot merge with the new cluster. An old master that boots
+asks the others first, and starts neither etcd nor keepalived if they have gone on
+without it. Run recover again: it moves their data aside, resets their hosts and joins
+them.
 
 --plan changes nothing. If masters are only off, power them on instead.`
 

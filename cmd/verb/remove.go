@@ -16,7 +16,7 @@ import (
 	"github.com/ha-install/ha-install/provision/workflow/members"
 )
 
-const removeHelp = `remove removes a running master or worker from the cluster and resets the host. Keep
+const removeHelp = `remove removes a running master, worker or balancer from the cluster and wipes it. Keep
 the host in the inventory until remove finishes. Then delete it there, or the next
 apply joins it again.
 
@@ -29,14 +29,18 @@ It then drains the node, respecting disruption budgets, and waits until the evic
 workloads are as ready as before. If they cannot run elsewhere, the node takes them
 back and stays; see --ignore-workloads. Next, remove takes the host out of the
 balancers. It moves API clients and etcd leadership away, and removes the member by
-its ID. Only then does it reset the host and delete its Node. Keys and data are moved
-aside, never deleted.
+its ID. Only then does it reset the host and delete its Node. A balancer first
+hands the VIP to another.
+
+Once the cluster has proved to work without the host, remove deletes the cluster's keys,
+credentials, data and logs there. Backups that only this host has move to this machine
+first. --keep-secrets skips both.
 
 --dead removes dead masters and workers that have no replacement. Name all of them in
 one command. Five masters with two dead cannot lose another; the remaining three can
 lose one. As in "ha-install replace", the hosts must stay unreachable from everywhere
 for two minutes, and nothing runs on them. Each member is removed by its ID, with the
-quorum shown before and after. Do not power these hosts on again in their old state.
+quorum shown before and after. Their disks keep the cluster's secrets, so erase them.
 To remove a dead balancer, delete it from the inventory.
 
 Use "ha-install replace" if you have a replacement host, or if a master is reachable
@@ -57,13 +61,13 @@ func newRemove() *cobra.Command {
 	var f removeFlags
 	c := cli.HostArg(&cobra.Command{
 		Use:   "remove INVENTORY HOST...",
-		Short: "Remove a master or worker from the cluster",
+		Short: "Remove a master, worker or balancer from the cluster",
 		Long:  removeHelp + "\n\n" + cli.InterruptHelp + "\n\n" + progress.EventHelp,
 		Example: `  ha-install remove --plan inventory.yaml cp-4
   ha-install remove inventory.yaml cp-4
   ha-install remove --confirm w-2 --drain-timeout 10m inventory.yaml w-2
   ha-install remove --dead inventory.yaml cp-4 cp-5`,
-	}, inventory.RoleControlPlane, inventory.RoleWorker)
+	}, inventory.RoleControlPlane, inventory.RoleWorker, inventory.RoleLoadBalancer)
 	c.Args = func(c *cobra.Command, args []string) error {
 		switch {
 		case f.dead:
@@ -83,12 +87,17 @@ func newRemove() *cobra.Command {
 	flags.DurationVar(&f.options.DrainTimeout, "drain-timeout", cordon.DefaultDrainTimeout, "how long to wait for the node to drain")
 	flags.BoolVar(&f.options.DeleteUnmanaged, "delete-unmanaged-pods", false, "also delete pods that no controller will recreate")
 	flags.BoolVar(&f.options.Force, "force", false, "remove even if the cluster cannot lose another master afterwards")
+	addKeepSecrets(c, &f.options.KeepSecrets)
 	addWorkloadFlags(c, &f.options.Workloads)
-	for _, liveOnly := range []string{"drain-timeout", "workload-timeout", "ignore-workloads", "delete-unmanaged-pods", "force"} {
+	for _, liveOnly := range []string{"drain-timeout", "workload-timeout", "ignore-workloads", "delete-unmanaged-pods", "force", "keep-secrets"} {
 		c.MarkFlagsMutuallyExclusive("dead", liveOnly)
 	}
 	c.RunE = f.remove
 	return c
+}
+
+func addKeepSecrets(c *cobra.Command, keep *bool) {
+	c.Flags().BoolVar(keep, "keep-secrets", false, "do not delete the cluster's keys, data, backups and logs from a host that leaves")
 }
 
 func (f *removeFlags) remove(c *cobra.Command, args []string) error {

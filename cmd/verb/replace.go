@@ -31,7 +31,7 @@ confirm that it will stay off. Afterwards, delete it from the inventory.
 
 If the old host takes a login and works, --with moves its work instead. That host may
 also be a worker. The new host joins first, and the old one is then drained, removed
-and cleaned, as by "ha-install remove". A pod with a local volume stops the run before
+and wiped, as by "ha-install remove". A pod with a local volume stops the run before
 any change.
 
 Without --with, the host keeps its name and addresses: it was reinstalled, or lost its
@@ -93,6 +93,7 @@ func newReplace() *cobra.Command {
 	f.snapshot.Add(c)
 	flags.DurationVar(&f.living.DrainTimeout, "drain-timeout", cordon.DefaultDrainTimeout, "how long to wait for a living node to drain")
 	flags.BoolVar(&f.living.DeleteUnmanaged, "delete-unmanaged-pods", false, "also delete pods that no controller will recreate")
+	addKeepSecrets(c, &f.living.KeepSecrets)
 	addWorkloadFlags(c, &f.living.Workloads)
 	c.RunE = f.replace
 	return c

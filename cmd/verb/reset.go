@@ -23,12 +23,16 @@ func newReset() *cobra.Command {
 		Use:   "reset INVENTORY",
 		Short: "Remove the cluster from all its hosts",
 		Long: `reset stops the cluster and removes it from all hosts in the inventory, after you
-type its name. etcd's data and /etc/kubernetes are moved aside on each host, never
-deleted. Afterwards you can run apply again.
+type its name. Afterwards you can run apply again.
 
 reset first saves a verified etcd snapshot on this machine (see "ha-install backup").
 If no member can provide one, reset says so and continues. If the backup fails for
 another reason, such as a full local disk, reset stops. --no-backup skips the backup.
+
+At the end, reset moves the backups that lie on the masters to this machine, and deletes
+the cluster's keys, credentials, data and logs from the hosts. The masters keep theirs
+unless this machine has a backup with keys that was taken with quorum. --keep-secrets
+keeps them on all hosts.
 
 An adopted cluster also needs --even-if-adopted.
 
@@ -39,6 +43,7 @@ An adopted cluster also needs --even-if-adopted.
 	cli.DryRunFlag(c, &dryRun)
 	snapshot.AddLocal(c)
 	c.Flags().BoolVar(&options.NoBackup, "no-backup", false, "do not take a backup first")
+	addKeepSecrets(c, &options.KeepSecrets)
 	c.Flags().BoolVar(&evenAdopted, "even-if-adopted", false, "also remove a cluster that ha-install did not make")
 	c.MarkFlagsMutuallyExclusive("no-backup", "backup-directory")
 	c.RunE = func(c *cobra.Command, args []string) error {

@@ -63,9 +63,24 @@ func resetOf(t *testing.T, hosts, controlPlanes []string) {
 			t.Errorf("%s: left after reset:\n%s", host, left)
 		}
 	}
-	for host, kept := range onEach(t, controlPlanes, `ls /etc/kubernetes.ha-install-*/pki/ca.key /var/lib/etcd.ha-install-*/member/snap/db /etc/cni/net.d/*.ha-install-*`) {
-		if !strings.Contains(kept, "/pki/ca.key") || !strings.Contains(kept, "/member/snap/db") || !strings.Contains(kept, "/10-flannel.conflist.ha-install-") {
-			t.Errorf("%s: moved aside is %q, want the CA's key, etcd's data and the network's configuration", host, kept)
+	wantNoSecrets(t, hosts...)
+	for host, kept := range onEach(t, controlPlanes, `ls /etc/cni/net.d/*.ha-install-*`) {
+		if !strings.Contains(kept, "/10-flannel.conflist.ha-install-") {
+			t.Errorf("%s: moved aside is %q, want the network's configuration", host, kept)
+		}
+	}
+}
+
+// wantNoSecrets searches the files of hosts that have left for keys, and for etcd's data.
+func wantNoSecrets(t *testing.T, hosts ...string) {
+	t.Helper()
+	const search = `find /etc /root /tmp /var /opt -xdev \( -path /etc/ssh -o -path /etc/ssl -o -path /var/lib/containerd \) -prune -o \
+			-type f -size -1024k -print0 | xargs -0r grep -lIE -e '^-----BEGIN .*PRIVATE KEY|client-key-data|AGE-SECRET-KEY|secretbox:'
+		find /var/lib/etcd* /var/lib/ha-install /var/log/kubernetes /var/log/pods \( -name db -o -name '*.db' -o -name '*.log' \) 2>/dev/null
+		exit 0`
+	for host, found := range onEach(t, hosts, search) {
+		if found != "" {
+			t.Errorf("%s has left, and keeps:\n%s", host, found)
 		}
 	}
 }

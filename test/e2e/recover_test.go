@@ -115,7 +115,7 @@ func fromASurvivor(t *testing.T) {
 	wantMembers(t, []string{survivor})
 	ps.await(t, 20, time.Minute)
 
-	turnOn(t, others...)
+	turnOnOld(t, others...)
 	awaitOnHost(t, "cp-2", "a leader among the members of the cluster before", linearizableRead)
 	wantMembers(t, []string{survivor})
 	seen := ha(t, "status", path)
@@ -159,6 +159,21 @@ func turnOn(t *testing.T, hosts ...string) {
 	}
 }
 
+// turnOnOld boots masters from before a recovery, which must stay out. It then starts them by hand, as a
+// boot does when no peer answers.
+func turnOnOld(t *testing.T, hosts ...string) {
+	t.Helper()
+	turnOn(t, hosts...)
+	for _, host := range hosts {
+		awaitOnHost(t, host, "the guard's verdict", "journalctl -b -u kubelet | grep -q 'etcd has gone on without'")
+		awaitOnHost(t, host, "the end of the boot", "systemctl is-system-running | grep -qE 'running|degraded'")
+		if running := shell(t, host, "pgrep -l -x 'kubelet|etcd|kube-apiserver|keepalived'; exit 0"); running != "" {
+			t.Errorf("%s has left the cluster, and runs %s", host, running)
+		}
+		shell(t, host, "systemctl start kubelet; ! systemctl is-enabled --quiet keepalived || systemctl start keepalived")
+	}
+}
+
 // fromARebootedSurvivor powers all masters off and one back on. Its etcd runs but does not
 // answer, and there is no backup, so recovery must use its data directory. It was the last
 // leader, so it knows that all acknowledged writes are committed.
@@ -189,7 +204,7 @@ func fromARebootedSurvivor(t *testing.T) {
 		t.Errorf("the survivor's WAL files were\n%s\nbut the kept ones are\n%s", data, kept)
 	}
 
-	turnOn(t, others...)
+	turnOnOld(t, others...)
 	for _, host := range others {
 		awaitOnHost(t, host, "an etcd of the cluster before", "pgrep -x etcd")
 	}

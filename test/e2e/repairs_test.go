@@ -45,7 +45,7 @@ func recoverFromSurvivor(t *testing.T, path string) {
 	wantMembers(t, []string{survivor})
 
 	ps = startProbes(t, kubeconfig, asTheyAre, fewWrites)
-	turnOn(t, lost...)
+	turnOnOld(t, lost...)
 	awaitOnHost(t, lost[0], "a leader among the members of the cluster before", linearizableRead)
 	ps.await(t, 15*crowdedRate, time.Minute) // for their API servers and keepalived
 	for host, shown := range onEach(t, masters, "ip -oneline address show to "+theLab.VIP) {

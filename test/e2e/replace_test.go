@@ -248,6 +248,7 @@ func removedAndJoined(t *testing.T) {
 	leader := s.Quorum.Leader
 	ha(t, "remove", "--confirm", leader, whole, leader).want(t, 10, "can lose 1 now, and none afterwards", "--force")
 	through(t, whole, "remove of "+leader+", which leads etcd", nil, "remove", "--force", "--confirm", leader, whole, leader)
+	wantNoSecrets(t, worker, leader)
 	r := through(t, whole, "apply with "+worker+" and "+leader+" again", nil, "apply", whole)
 	for _, host := range []string{worker, leader} {
 		if !strings.Contains(r.stdout, host+" was removed by ha-install remove") {

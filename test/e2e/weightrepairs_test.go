@@ -68,7 +68,7 @@ func heavyRecover(t *testing.T, c fullCluster) {
 	wantCopies(t, "the operator's line", line(), 0, c.compressed())
 
 	limitLinks(t, 0, survivor)
-	turnOn(t, lost...)
+	turnOnOld(t, lost...)
 	for _, host := range lost {
 		awaitOnHost(t, host, "an etcd of the cluster before", "pgrep -x etcd")
 	}

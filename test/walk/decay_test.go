@@ -101,6 +101,15 @@ func TestADecayedNodeHasACure(t *testing.T) {
 	rows := []sequence{
 		{"a worker's database is damaged", threeMasters, rebuilds("w-1")},
 		{"a master's database is damaged", threeMasters, rebuilds("cp-2")},
+		{"a worker lacks the space for its images twice", threeMasters, func(t *testing.T, o *Operator) {
+			h := o.World.Host("w-1")
+			h.Filled = 30<<20 - 100<<10
+			err := o.Run("ha-install replace INVENTORY w-1", o.Current(), Kill{})
+			if !strings.Contains(fmt.Sprint(err), "free for containerd, and needs") || len(h.Aside) > 0 {
+				t.Errorf("moved aside %q: %v", h.Aside, err)
+			}
+			h.Filled = 0
+		}},
 		{"a new pod refutes a failed sandbox", threeMasters, func(t *testing.T, o *Operator) {
 			o.failSandboxes(noTask)
 			c := o.Status(o.Current()).Causes

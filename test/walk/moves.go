@@ -89,6 +89,7 @@ var moves = map[string]move{
 	"die":                {5, 0, die},
 	"other dies":         {2, 0, otherDies},
 	"return":             {2, 0, comeBack},
+	"remove balancer":    {0, 15, removeBalancer},
 	"reinstall":          {2, 0, reinstall},
 	"damage":             {4, 0, damage},
 	"kubelet":            {1, 0, breakKubelet},
@@ -240,8 +241,18 @@ func (o *Operator) mayLose(name string) bool {
 func comeBack(o *Operator, m Move) string {
 	if off := o.offAmong(o.Current().Spec.Hosts); len(off) > 0 {
 		o.PowerOn(off[m.Which%len(off)])
+	} else {
+		o.bootGhosts()
 	}
 	return ""
+}
+
+func removeBalancer(o *Operator, m Move) string {
+	balancers := inventory.DedicatedBalancers(o.Current().Spec.Hosts)
+	if len(balancers) == 0 {
+		return ""
+	}
+	return "ha-install remove INVENTORY " + balancers[m.Which%len(balancers)].Name
 }
 
 func reinstall(o *Operator, m Move) string {

@@ -50,7 +50,7 @@ func (s Set) Make(ctx context.Context, h host.Host) error {
 	if err != nil {
 		return err
 	}
-	return hostfiles.Activate(ctx, h, s.Name, s.starts(changed)...)
+	return hostfiles.Activate(ctx, h, s.Name, s.starts(ctx, changed)...)
 }
 
 func (s Set) put(ctx context.Context, h host.Host) error {
@@ -92,10 +92,10 @@ func (s Set) enable(ctx context.Context, h host.Host) error {
 	return err
 }
 
-func (s Set) starts(changed []string) (commands [][]string) {
+func (s Set) starts(ctx context.Context, changed []string) (commands [][]string) {
 	for _, u := range s.Units {
 		switch {
-		case u.readsAny(changed):
+		case u.readsAny(changed) && (u.Instead == nil || !u.Instead(ctx)):
 			if u.Prepare != nil {
 				commands = append(commands, u.Prepare)
 			}

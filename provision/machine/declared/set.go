@@ -43,6 +43,8 @@ type Unit struct {
 	Reads   []string
 	Reload  string
 	Prepare []string
+	// Instead, if set, tries to spare the unit that reload, and reports whether it has.
+	Instead func(context.Context) bool
 	Planned string // the kind of change that a plan shows for that; "" for none
 }
 

@@ -43,7 +43,8 @@ func statements(content []byte) []statement {
 var (
 	haproxyServices = []string{"frontend", "backend", "listen", "peers", "program", "log-forward"}
 	ourProxies      = []string{"frontend " + templates.HAProxyBackend, "backend " + templates.HAProxyBackend, "backend " + templates.HAProxyEtcdProbe, "frontend health",
-		"frontend " + templates.HAProxyBackend + "-clients", "backend " + templates.HAProxyReachProbe, "frontend " + templates.HAProxyAgent}
+		"frontend " + templates.HAProxyBackend + "-clients", "backend " + templates.HAProxyReachProbe, "frontend " + templates.HAProxyAgent,
+		"backend " + templates.HAProxyRoster}
 
 	keepalivedServices = []string{"vrrp_instance", "vrrp_sync_group", "bfd_instance", "virtual_server", "virtual_server_group",
 		"virtual_ipaddress_excluded", "virtual_routes", "virtual_rules", "static_ipaddress", "static_routes", "static_rules"}

@@ -35,6 +35,11 @@ type Marker struct {
 	TakenDown string `json:"takenDown,omitempty"`
 }
 
+// RemovedFrom reports whether the host's last cluster was this one, and has removed it.
+func (m Marker) RemovedFrom(cluster string) bool {
+	return m.Cluster == "" && strings.HasPrefix(m.Removed, "from cluster "+cluster+",")
+}
+
 // CAs returns the fingerprints of the cluster's former and current CA sets.
 func (m Marker) CAs() []string { return strings.Fields(m.FormerCAs + " " + m.CASHA256) }
 

@@ -70,7 +70,11 @@ func install(k *node.Kit, name string, ih inventory.Host, wanted wantedFiles) ph
 		return declared.Balancer(files), err
 	}, func(ctx context.Context, is declared.State) ([]phase.Change, error) {
 		explained, err := node.ExplainFiles(ctx, k, h, is.Files)
-		return slices.Concat(explained, node.ExplainPendingReloads(explained, is.Pending), is.ExplainUnits()), err
+		if err != nil {
+			return nil, err
+		}
+		units, err := explainUnits(ctx, h, is)
+		return slices.Concat(explained, node.ExplainPendingReloads(explained, is.Pending), units), err
 	})
 	p.Do = func(ctx context.Context) error {
 		files, err := wanted(ctx)
@@ -124,7 +128,11 @@ func InstallFiles(ctx context.Context, h host.Host, files []host.File) error {
 			s.Disposable = append(s.Disposable, c.Path)
 		}
 	}
-	s.Units[0].Prepare = APIServerBackend.SuperviseCommand()
+	changes, err := serverChanges(ctx, h, s)
+	if err != nil {
+		return err
+	}
+	s.Units[0].Prepare, s.Units[0].Instead = APIServerBackend.SuperviseCommand(), insteadOfReload(h, changes)
 	s.Validate = func(ctx context.Context, _ []string) error {
 		if err := validateHAProxy(ctx, h, files); err != nil {
 			return err

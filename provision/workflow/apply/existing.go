@@ -204,7 +204,8 @@ func mastersStillMembers(k *node.Kit) phase.Check {
 				return phase.Final(&failure.ConflictError{
 					What: ih.Name + " was part of the cluster, but is no longer an etcd member",
 					Why:  "it was never cleaned: it was off during its removal, or the removal was interrupted",
-					Run:  "ha-install remove INVENTORY " + ih.Name + ", which cleans it and moves its data aside; then the same command again, which joins it",
+					Run: "ha-install remove INVENTORY " + ih.Name + " --keep-secrets, which cleans it and moves its data aside; " +
+						"then the same command again, which joins it",
 				})
 			}
 		}

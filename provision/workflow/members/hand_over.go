@@ -5,7 +5,6 @@ import (
 	"context"
 	"fmt"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/ha-install/ha-install/inventory"
@@ -44,7 +43,7 @@ func Living(ctx context.Context, c *inventory.Cluster, baseDir string, dial sess
 	defer end()
 	ours, _ := s.Where(ctx, old.Spec.Hosts, func(ctx context.Context, _ inventory.Host, h host.Host) (bool, error) { // an error means no
 		m, err := state.ReadMarker(ctx, h)
-		return m.Cluster == c.Metadata.Name || strings.HasPrefix(m.Removed, "from cluster "+c.Metadata.Name+","), err
+		return m.Cluster == c.Metadata.Name || m.RemovedFrom(c.Metadata.Name), err
 	})
 	if len(ours) < len(o.Old) {
 		return false

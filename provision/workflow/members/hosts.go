@@ -23,25 +23,38 @@ func remainingHosts(all *node.Kit, leaving []string, lost ...inventory.Host) *no
 
 // Removable checks from the inventory alone that a host can be removed.
 func Removable(c *inventory.Cluster, name string) error {
-	_, err := FindRemovable(c, name)
+	_, err := findLeaving(c, name)
 	return err
 }
 
-// FindRemovable returns the named host if the cluster can run without it.
+// FindRemovable returns the named node if the cluster can run without it.
 func FindRemovable(c *inventory.Cluster, name string) (inventory.Host, error) {
+	if ih, _ := c.HostByName(name); ih.Role == inventory.RoleLoadBalancer {
+		return ih, &failure.ConflictError{What: name + " is a balancer", Why: "it has no etcd member and no Node",
+			Run: "if it runs, ha-install remove INVENTORY " + name + "; if it is dead, delete it from the inventory, then ha-install apply INVENTORY"}
+	}
+	return findLeaving(c, name)
+}
+
+// findLeaving also accepts a balancer.
+func findLeaving(c *inventory.Cluster, name string) (inventory.Host, error) {
 	ih, ok := c.HostByName(name)
 	switch {
 	case !ok:
 		return ih, &failure.ConflictError{What: "the inventory has no host " + name + c.SuggestHost(name), Why: "a host must stay in the inventory until it is removed from the cluster",
 			Run: "if you deleted its entry, put it back, then the same command again"}
-	case ih.Role == inventory.RoleLoadBalancer:
-		return ih, &failure.ConflictError{What: name + " is a balancer", Why: "it has no etcd member and no Node",
-			Run: "once the other balancers hold the endpoint, remove it from the inventory and power it off; then ha-install apply INVENTORY"}
+	case ih.Role == inventory.RoleLoadBalancer && c.Balances(ih) && len(c.Balancers()) == 1:
+		return ih, lastBalancer(name)
 	case ih.Role == inventory.RoleControlPlane && len(c.ControlPlanes()) == 1:
 		return ih, &failure.ConflictError{What: name + " is the last master", Why: "without it there is no cluster",
 			Run: "add other masters first. Only to take the whole cluster down: ha-install reset INVENTORY"}
 	}
 	return ih, nil
+}
+
+func lastBalancer(name string) error {
+	return &failure.ConflictError{What: name + " is the last balancer", Why: "without it no host holds the VIP",
+		Run: "add another one to the inventory, and run ha-install apply INVENTORY first"}
 }
 
 // verifyRemaining does not wait for a host whose join was interrupted. Only apply finishes that, and

@@ -51,6 +51,9 @@ type rebuild struct {
 
 func (r *rebuild) probe(ctx context.Context) error {
 	h := r.On(r.ih.Name)
+	if err := requireSpace(ctx, h); err != nil {
+		return err
+	}
 	daemons, err := system.ReadUnits(ctx, h, "kubelet", "containerd")
 	if err != nil {
 		return err

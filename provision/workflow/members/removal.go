@@ -23,6 +23,8 @@ type RemoveOptions struct {
 	Force bool
 	// Backup says where to save the snapshot taken first. Removing a worker takes none.
 	Backup snapshot.Options
+	// KeepSecrets leaves keys, data and logs on the host.
+	KeepSecrets bool
 }
 
 // removal is one run of `ha-install remove`. It works with two views of the
@@ -38,4 +40,5 @@ type removal struct {
 	node      bool          // its Node is in the API
 	drains    bool          // that Node has a kubelet that can end its pods
 	owned     bool          // it has this cluster's ownership marker, so we may clean it
+	released  bool          // an earlier run has removed it, and it has not become a node since
 }

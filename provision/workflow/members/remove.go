@@ -22,7 +22,7 @@ import (
 )
 
 // Remove removes a live host from a running cluster. It drains the host, drops it from the
-// balancers, removes its etcd member by ID before stopping it, and cleans it. A later
+// balancers, removes its etcd member by ID before stopping it, and wipes it. A later
 // apply rejoins the host if the inventory still lists it. Remove needs every host, is
 // idempotent and resumes an interrupted run.
 func Remove(o RemoveOptions) session.Workflow {
@@ -31,14 +31,15 @@ func Remove(o RemoveOptions) session.Workflow {
 	return session.Workflow{Verb: "remove", Includes: leaves, Open: func(_ context.Context, s *session.Session) (session.Job, error) {
 		r := &removal{current: &node.Kit{Session: s}, RemoveOptions: o}
 		leaving := inventory.NotIn(inventory.WithoutHost(s.Cluster, o.Host), s.Cluster.Spec.Hosts)
-		job := session.Job{Without: leaving, KeepsMasters: onlyWorkers(leaving), Begin: r.begin, Stages: r.stages, Inputs: r.current.PlanInputs}
+		keepsMasters := func() bool { return r.leaving.Role != inventory.RoleControlPlane }
+		job := session.Job{Without: leaving, KeepsMasters: keepsMasters, Begin: r.begin, Stages: r.stages, Inputs: r.current.PlanInputs}
 		return job, requireSurvivors(s, nil, nil)
 	}}
 }
 
 // begin probes the host's state in the cluster.
 func (r *removal) begin(ctx context.Context) (err error) {
-	if r.leaving, err = FindRemovable(r.current.Cluster, r.Host); err != nil {
+	if r.leaving, err = findLeaving(r.current.Cluster, r.Host); err != nil {
 		return err
 	}
 	if err := r.current.Survey(ctx); err != nil {
@@ -48,8 +49,13 @@ func (r *removal) begin(ctx context.Context) (err error) {
 		return &failure.ConflictError{What: "no master of the inventory is part of a running cluster", Why: "there is no cluster to remove " + r.Host + " from",
 			Run: "ha-install reset INVENTORY, if you want to clean the hosts"}
 	}
-	r.owned = r.current.Facts[r.Host].Marker.Cluster == r.current.Cluster.Metadata.Name
+	facts := r.current.Facts[r.Host]
+	r.owned = facts.Marker.Cluster == r.current.Cluster.Metadata.Name
+	r.released = facts.Marker.RemovedFrom(r.current.Cluster.Metadata.Name) && !facts.Node && !facts.Etcd
 	r.remaining = remainingHosts(r.current, []string{r.Host})
+	if r.leaving.Role == inventory.RoleLoadBalancer && r.current.Cluster.Balances(r.leaving) && len(r.remaining.Cluster.Balancers()) == 0 {
+		return lastBalancer(r.Host) // the others are listed, but not set up
+	}
 	r.drainer = &cordon.Drainer{
 		Session: r.remaining.Session, Owner: removeCordonOwner, Workloads: r.Workloads,
 		Options: kube.DrainOptions{Timeout: r.DrainTimeout, Force: r.DeleteUnmanaged},
@@ -99,13 +105,23 @@ func (r *removal) refuseEmptiedMembers(v quorum.Verdict) error {
 
 func (r *removal) stages() []phase.Stage {
 	stages := phase.List{}.Step(r.rehearse()).Step(r.ready())
-	if r.leaving.Role == inventory.RoleWorker {
+	switch r.leaving.Role {
+	case inventory.RoleLoadBalancer:
+		return stages.
+			Step(node.EnsureSecrets(r.remaining)).
+			Append(r.retireBalancer()...).
+			Append(rejoin.UpdateBalancers(r.remaining)...).
+			Step(r.markRemoved()).
+			Step(verifyRemaining(r.remaining)).
+			Step(r.wipe())
+	case inventory.RoleWorker:
 		return stages.
 			Append(phase.Chain(r.drain(), r.awaitWorkloads())).
 			Step(r.clean()).
 			Step(r.deleteNode()).
 			Step(r.markRemoved()).
-			Step(verifyRemaining(r.remaining))
+			Step(verifyRemaining(r.remaining)).
+			Step(r.wipe())
 	}
 	return stages.
 		Step(node.EnsureSecrets(r.remaining)).
@@ -118,7 +134,8 @@ func (r *removal) stages() []phase.Stage {
 		Step(r.deleteNode()).
 		Step(pruneCertSANs(r.remaining, r.current.Cluster)).
 		Step(r.markRemoved()).
-		Step(verifyRemaining(r.remaining))
+		Step(verifyRemaining(r.remaining)).
+		Step(r.wipe())
 }
 
 // retireBalancer returns no stage if the leaving host can hold no VIP.

@@ -46,8 +46,7 @@ func removing(name, host string, c *inventory.Cluster, start *sim.State, dirs [2
 	}
 }
 
-// notRemoved lists traces of the host in the cluster and of the cluster on the host, and
-// data that was not moved aside.
+// notRemoved lists traces of the host in the cluster and of the cluster on the host.
 func notRemoved(w *sim.World, c *inventory.Cluster, name string) []string {
 	var wrong []string
 	ih, _ := c.HostByName(name)
@@ -76,11 +75,11 @@ func notRemoved(w *sim.World, c *inventory.Cluster, name string) []string {
 	if text := string(h.Files[layout.MarkerFile].Content); !strings.Contains(text, `"removed":"from cluster prod, `) {
 		wrong = append(wrong, "its marker says "+text)
 	}
-	if ih.Role != inventory.RoleControlPlane {
-		return wrong
+	if kept := scenario.KeysAndData(h); len(kept) > 0 {
+		wrong = append(wrong, fmt.Sprintf("it keeps %q", kept))
 	}
-	if !slices.Contains(h.Aside, kubehost.EtcdDir) || !slices.Contains(h.Aside, "/etc/kubernetes") {
-		wrong = append(wrong, fmt.Sprintf("moved aside: %q", h.Aside))
+	if ih.Role == inventory.RoleWorker {
+		return wrong
 	}
 	for _, lb := range inventory.WithoutHost(c, name).Balancers() {
 		for _, p := range []string{templates.HAProxyConfigPath, templates.KeepalivedPath} {
@@ -100,7 +99,7 @@ func TestRemoveStoppedAnywhere(t *testing.T) {
 	t.Parallel()
 	c, dirs := clusters.Prod(), scenario.BaseDirs(t)
 	start := scenario.InstalledState(t, c, c)
-	for _, host := range []string{"cp-1", "w-1"} {
+	for _, host := range []string{"cp-1", "w-1", "lb-1"} {
 		t.Run(host, func(t *testing.T) {
 			f := removing("remove "+host, host, c, start, dirs)
 			f.About = scenario.NotTheLock
@@ -157,6 +156,7 @@ func TestRemoveRefuses(t *testing.T) {
 	t.Parallel()
 	c := clusters.Prod()
 	start := scenario.InstalledState(t, c, c)
+	stopKeepalived := func(w *sim.World) { w.Host("lb-2").Units["keepalived.service"].Active = false }
 	rows := []struct {
 		name    string
 		host    string
@@ -166,7 +166,7 @@ func TestRemoveRefuses(t *testing.T) {
 	}{
 		{"no fault tolerance afterwards", "cp-3", false, nil, []string{"can lose 1 now, and none afterwards", "after it: voters 2, quorum 2, healthy 2, can lose 0", "--force"}},
 		{"a live one while another is dead", "cp-3", true, func(w *sim.World) { w.Host("cp-1").EtcdDown = true }, []string{"1 of 2 voters would be healthy, 2 are needed"}},
-		{"a balancer", "lb-1", true, nil, []string{"lb-1 is a balancer"}},
+		{"a balancer while the other one is down", "lb-1", true, stopKeepalived, []string{"keepalived", "lb-2"}},
 		{"an unknown name", "cp-9", true, nil, []string{"no host cp-9"}},
 		{"no quorum", "cp-3", true, func(w *sim.World) { w.Host("cp-1").EtcdDown, w.Host("cp-2").EtcdDown = true, true }, []string{"no quorum"}},
 		{"an unknown host on the network", "w-1", true, func(w *sim.World) { w.AddGhost("198.51.100.99") }, []string{"ghost voter"}},

@@ -19,6 +19,7 @@ import (
 	"github.com/ha-install/ha-install/provision/step/node"
 	"github.com/ha-install/ha-install/provision/step/rehearse"
 	"github.com/ha-install/ha-install/provision/step/snapshot"
+	"github.com/ha-install/ha-install/provision/step/wipe"
 	"github.com/ha-install/ha-install/templates/timing"
 )
 
@@ -29,7 +30,7 @@ const removeCordonOwner = "remove"
 // quorum numbers before and after.
 func (r *removal) ready() phase.Phase {
 	p := phase.Phase{Name: "ready", GateTimeout: timing.RestartTimeout}
-	if r.leaving.Role == inventory.RoleControlPlane {
+	if r.leaving.Role != inventory.RoleWorker {
 		balancers := balancer.Hosts(r.remaining.Cluster)
 		if r.owned && r.current.Cluster.RunsHAProxy(r.leaving) {
 			balancers = append(balancers, r.leaving)
@@ -38,6 +39,9 @@ func (r *removal) ready() phase.Phase {
 	}
 	if r.member.ID == 0 {
 		p.Gate = append(p.Gate, gate.QuorumWith(r.remaining.Session, quorum.Want{What: "before any change", Learners: quorum.AnyLearners}))
+		if r.owned && r.leaving.Role == inventory.RoleLoadBalancer {
+			p.Gate = append(p.Gate, r.othersServe()...)
+		}
 		return p
 	}
 	p.Gate = append(p.Gate, phase.Check{Name: "the other masters to hold quorum without " + r.Host, Run: func(ctx context.Context) error {
@@ -49,17 +53,23 @@ func (r *removal) ready() phase.Phase {
 		d := quorum.Project(v, op)
 		return phase.Final(cmp.Or(requireFaultTolerance(v, d, r.Force), requireZonesMayFail(v, d, r.current.Cluster.ZoneByHost(), r.Force)))
 	}})
+	p.Gate = append(p.Gate, r.othersServe()...)
+	return p
+}
+
+// othersServe checks that the endpoint works without the host.
+func (r *removal) othersServe() (checks []phase.Check) {
 	if r.current.Cluster.Balances(r.leaving) {
 		for _, ih := range r.remaining.Cluster.Balancers() { // one of them takes the VIP
-			p.Gate = append(p.Gate, gate.UnitActive(r.remaining.Session, ih, "keepalived"))
+			checks = append(checks, gate.UnitActive(r.remaining.Session, ih, "keepalived"))
 		}
 	}
 	for _, ih := range r.remaining.Cluster.ControlPlanes() {
 		if len(balancer.Hosts(r.remaining.Cluster)) > 0 {
-			p.Gate = append(p.Gate, balancer.BackendUp(r.remaining.Session, ih))
+			checks = append(checks, balancer.BackendUp(r.remaining.Session, ih))
 		}
 	}
-	return p
+	return checks
 }
 
 // operation returns the removal of the host's member. An unresponsive member counts as
@@ -182,7 +192,7 @@ func (r *removal) clean() phase.Phase {
 	p.Done = func(context.Context) (bool, error) { return !r.owned, nil }
 	p.Explain = phase.Explains(phase.Change{
 		Kind: phase.ChangeClean, Name: r.Host,
-		Text: "kubelet and containers are stopped; /etc/kubernetes and etcd's data are moved aside, never deleted",
+		Text: "kubelet and containers are stopped; /etc/kubernetes and etcd's data are moved aside",
 	})
 	return p
 }
@@ -193,7 +203,7 @@ func (r *removal) deleteNode() phase.Phase {
 }
 
 // markRemoved marks the host as removed. It can then join any cluster, and an apply that still
-// lists it reports the rejoin. This comes last, so an interrupted removal reruns in full.
+// lists it reports the rejoin. Until then, an interrupted removal reruns in full.
 func (r *removal) markRemoved() phase.Phase {
 	return phase.Phase{
 		Name: "release", Host: r.Host,
@@ -212,6 +222,23 @@ func (r *removal) markRemoved() phase.Phase {
 		},
 		Explain: phase.Explains(phase.Change{Kind: phase.ChangeFile, Name: layout.MarkerFile, Text: "says that the host was taken out"}),
 	}
+}
+
+// wipe comes last, once the cluster has proved that it works without the host.
+func (r *removal) wipe() phase.Phase {
+	switch {
+	case !r.owned && !r.released:
+		return phase.Phase{Name: "wipe", Host: r.Host}
+	case r.KeepSecrets:
+		text := wipe.Kept([]inventory.Host{r.leaving}, "of --keep-secrets") + "\n  To delete them, run remove again without that flag."
+		return phase.Announce("keep-secrets", text, nil)
+	}
+	masters := r.remaining.Cluster.ControlPlanes()
+	p := wipe.Leaver{Session: r.current.Session, Host: r.leaving, Staying: masters, Directory: r.Backup.Directory}.Phase()
+	if r.owned { // a plan cannot see yet what the host will move aside
+		p.Done = nil
+	}
+	return p
 }
 
 // stillListedWarning reminds the operator to update the inventory.

@@ -198,7 +198,7 @@ func (r *replacement) requireLost(ctx context.Context, l *lostHost) error {
 		What: l.Name + " is not lost: it answers, and has its etcd data",
 		Why:  fmt.Sprintf("its member %s is %s", l.member.ID, l.member.State),
 		Run: "nothing, if all is well; to rebuild it: ha-install remove INVENTORY " + l.Name +
-			", which moves its data aside, then apply to rejoin it",
+			", then apply to rejoin it",
 	}
 }
 

@@ -19,6 +19,7 @@ import (
 	"github.com/ha-install/ha-install/provision/step/node"
 	"github.com/ha-install/ha-install/provision/step/snapshot"
 	"github.com/ha-install/ha-install/provision/step/spare"
+	"github.com/ha-install/ha-install/provision/step/wipe"
 	"github.com/ha-install/ha-install/templates/timing"
 )
 
@@ -93,7 +94,8 @@ func (r *replacement) recordEnd() phase.Phase {
 		}
 		for _, l := range r.lost {
 			if !l.sameName {
-				phase.Tell(ctx, l.Name+" is out of the cluster but still in the inventory: delete its lines there. It must not be powered on again as it is: its balancer or kubelet would come back")
+				phase.Tell(ctx, l.Name+" is out of the cluster but still in the inventory: delete its lines there, and keep it off")
+				phase.Tell(ctx, wipe.Unreachable(l.Host))
 			}
 		}
 		return nil

@@ -59,6 +59,9 @@ func (r *clusterReset) markResetStarted(ctx context.Context, ih inventory.Host) 
 	return err
 }
 
+// afterBackup precedes the backup's path, which ends a note.
+const afterBackup = "after a backup to "
+
 // note records who reset the cluster, when, and where this run or the interrupted one
 // saved the backup.
 func (r *clusterReset) note() string {
@@ -67,7 +70,7 @@ func (r *clusterReset) note() string {
 	}
 	backup := "without a backup"
 	if r.backupPath != "" {
-		backup = "after a backup to " + r.backupPath
+		backup = afterBackup + r.backupPath
 	}
 	return fmt.Sprintf("%s by %s, %s", time.Now().UTC().Format(time.RFC3339), r.Operation.Operator, backup)
 }

@@ -12,8 +12,8 @@ import (
 )
 
 // Workflow takes a backup, then removes the cluster from workers, masters and balancers, in
-// that order. It moves keys, manifests and etcd data aside on each host, so a mistaken
-// reset can be undone. It skips hosts without this cluster's ownership marker.
+// that order. It moves keys and etcd's data aside, and deletes them only if the backup can undo
+// a mistaken reset. It skips hosts without this cluster's ownership marker.
 func Workflow(o Options) session.Workflow {
 	return session.Workflow{Verb: "reset", Includes: func(inventory.Host) bool { return true }, Open: func(_ context.Context, s *session.Session) (session.Job, error) {
 		r := &clusterReset{Kit: &node.Kit{Session: s}, Options: o}
@@ -23,14 +23,14 @@ func Workflow(o Options) session.Workflow {
 
 func (r *clusterReset) stages() []phase.Stage {
 	c := r.Cluster
-	return append(r.reportUnlisted(),
-		phase.One(r.backup()),
-		r.InParallel(r.owned(c.Workers()), node.Reset),
-		phase.InParallel(r.owned(c.ControlPlanes()), r.resetMaster),
-		r.InParallel(r.owned(r.possibleBalancers()), balancer.Reset),
-		r.InParallel(r.owned(append(inventory.DedicatedBalancers(c.Spec.Hosts), c.Workers()...)), node.Unmark),
-		r.InParallel(r.owned(c.ControlPlanes()), node.Unmark), // last: their markers say that a reset is unfinished
-	)
+	return phase.List(r.reportUnlisted()).
+		Step(r.backup()).
+		Append(r.InParallel(r.owned(c.Workers()), node.Reset)).
+		Append(phase.InParallel(r.owned(c.ControlPlanes()), r.resetMaster)).
+		Append(r.InParallel(r.owned(r.possibleBalancers()), balancer.Reset)).
+		Append(r.wipeHosts()...).
+		Append(r.InParallel(r.owned(append(inventory.DedicatedBalancers(c.Spec.Hosts), c.Workers()...)), node.Unmark)).
+		Append(r.InParallel(r.owned(c.ControlPlanes()), node.Unmark)) // last: their markers say that a reset is unfinished
 }
 
 // possibleBalancers returns the hosts that run a balancer, or may still run one from an earlier

@@ -53,8 +53,9 @@ func TestResetTakesABackupFirst(t *testing.T) {
 		keyless bool   // the backup holds no keys
 		says    string // the run, or its error
 		stops   bool
+		wipes   bool // the masters keep no keys and no data
 	}{
-		{name: "a healthy cluster", backups: 1, says: "PASS"},
+		{name: "a healthy cluster", backups: 1, says: "PASS", wipes: true},
 		{name: "one of three masters has its etcd", mute: []string{"cp-1", "cp-3"}, backups: 1, says: "WITHOUT QUORUM"},
 		{name: "no master has its etcd", mute: []string{"cp-1", "cp-2", "cp-3"}, says: "no member can serve a snapshot, so the current data has no backup"},
 		{name: "no local free space", o: reset.Options{Backup: snapshot.Options{Room: full}}, says: "--no-backup to reset without a backup", stops: true},
@@ -64,10 +65,11 @@ func TestResetTakesABackupFirst(t *testing.T) {
 		{name: "two masters have different keys", before: func(w *sim.World) {
 			w.Host("cp-2").Put(templates.EncryptionConfigPath, 0o600, "other")
 		}, keyless: true, says: "the backup holds no keys, because reading them failed"},
+		{name: "with --keep-secrets", o: reset.Options{KeepSecrets: true}, backups: 1, says: "because of --keep-secrets"},
 		{name: "with --no-backup", o: reset.Options{NoBackup: true, Backup: snapshot.Options{Room: full}}, says: "because of --no-backup"},
 		{name: "an earlier reset has taken a master down", before: func(w *sim.World) { interrupted(w); delete(w.Host("cp-1").Files, layout.EtcdManifest) },
 			says: "of the remaining data: an earlier reset started on cp-1, yesterday by ops@desk, after a backup to /b"},
-		{name: "an earlier reset stopped before it took a master down", before: interrupted, backups: 1, says: "PASS"},
+		{name: "an earlier reset stopped before it took a master down", before: interrupted, backups: 1, says: "PASS", wipes: true},
 	} {
 		fakeclock.Run(t, func(t *testing.T) {
 			w := start.World(t, c)
@@ -90,6 +92,9 @@ func TestResetTakesABackupFirst(t *testing.T) {
 			bad := scenario.NotReset(w, c)
 			if row.stops {
 				bad = touchedHosts(w, c)
+			}
+			if kept := scenario.KeysAndData(w.Host("cp-3")); !row.stops && (len(kept) == 0) != row.wipes {
+				t.Errorf("%s: cp-3 keeps %q", row.name, kept)
 			}
 			if all, err := backup.In(dir, "prod").List(); row.keyless && (len(all) != 1 || err != nil) {
 				t.Errorf("%s: %d backups, %v", row.name, len(all), err)

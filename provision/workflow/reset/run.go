@@ -23,6 +23,8 @@ type Options struct {
 	Backup snapshot.Options
 	// NoBackup skips that snapshot.
 	NoBackup bool
+	// KeepSecrets leaves keys, data and logs on the hosts.
+	KeepSecrets bool
 }
 
 // clusterReset is one run of `ha-install reset`.
@@ -33,6 +35,8 @@ type clusterReset struct {
 	// backupPath is the path of the backup that this run took, or "".
 	backupPath string
 	unlisted   unlisted.Nodes // empty if no API server answered
+	// backupSuffices is set once this machine is known to have all that the masters have moved aside.
+	backupSuffices bool
 }
 
 // resetFacts is the state of a host before the reset.

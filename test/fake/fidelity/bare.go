@@ -76,6 +76,21 @@ func files() []Claim {
 			left, _ := s.query(ctx, "sh", "-c", shell.Text("node/leftovers.sh"))
 			return strings.Join(strings.Fields(found+" "+left), " ")
 		}, "/etc/cni/net.d/ours /etc/cni/net.d/05-old.conflist"},
+		{"a wipe finds what matches, and deletes it", nil, func(ctx context.Context, s *Scene) string {
+			s.put(ctx, scratch+"/wiped/log/key", 0o600, "key")
+			sizes, _ := s.query(ctx, "sh", "-c", shell.Text("wipe/sizes.sh"), "sh", scratch+"/wiped")
+			found, _ := s.query(ctx, "sh", "-c", shell.Text("wipe/find.sh"), "sh", scratch+"/wip*", scratch+"/none")
+			s.run(ctx, "sh", "-c", shell.Text("wipe/delete.sh"), "sh", scratch+"/wiped")
+			left, _ := s.query(ctx, "sh", "-c", shell.Text("wipe/find.sh"), "sh", scratch+"/wip*")
+			kind, _, _ := strings.Cut(found, " ")
+			return fmt.Sprint(strings.Fields(sizes), " ", kind, " ", len(strings.Fields(found)), " ", len(strings.Fields(left)))
+		}, "[3 log/key] own 3 0"},
+		{"containerd's free space is a number", nil, func(ctx context.Context, s *Scene) string {
+			out, end := s.query(ctx, "sh", "-c", shell.Text("members/runtime_space.sh"))
+			var free int64
+			n, _ := fmt.Sscan(out, &free) // the second is missing before containerd has run
+			return fmt.Sprint(n == 1 && free > 0, " ", end)
+		}, "true done"},
 		{"what is not there is not moved aside", []string{"move aside"}, func(ctx context.Context, s *Scene) string {
 			to, err := s.Host.MoveAside(ctx, scratch+"/none")
 			return fmt.Sprintf("%q %s", to, seen(err))

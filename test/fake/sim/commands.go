@@ -168,6 +168,9 @@ func (h *Host) run(argv []string, stdin []byte) ([]byte, error) {
 		if s, ok := h.w.script[argv[2]]; ok {
 			return s(h, argv[3:])
 		}
+		if len(argv) == 5 {
+			return h.changeServer(argv)
+		}
 	}
 	return nil, h.unknown(argv)
 }
@@ -238,7 +241,7 @@ func (h *Host) checkHAProxy(argv []string) error {
 func (h *Host) sums(dir string) string {
 	var b strings.Builder
 	for _, p := range h.under(dir) {
-		if !strings.HasSuffix(p, ".candidate") {
+		if !strings.HasSuffix(p, ".candidate") && p != templates.GuardDropInPath("kubelet") { // only a boot reads that
 			fmt.Fprintf(&b, "%s %s\n", p, h.Files[p].sum())
 		}
 	}

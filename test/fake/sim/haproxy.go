@@ -7,6 +7,8 @@ import (
 	"strconv"
 	"strings"
 	"time"
+
+	"github.com/ha-install/ha-install/templates"
 )
 
 const (
@@ -61,6 +63,25 @@ func (h *Host) secondsInState() int {
 		return int(time.Since(h.offSince).Seconds())
 	}
 	return 600
+}
+
+// changeServer simulates the orders that add and delete the servers of a frontend. The last order for a
+// server counts for all: a run that ends before the others has a reload pending.
+func (h *Host) changeServer(argv []string) ([]byte, error) {
+	if argv[3] != haproxySocket || !h.active(haproxyUnit) {
+		return nil, h.failure(argv, 1, "the admin socket of HAProxy: No such file or directory")
+	}
+	verb, _, _ := strings.Cut(argv[4], " "+templates.FrontendPrefix)
+	answer, known := map[string]string{
+		"add server": "New server registered.\n", "enable health": "", "disable server": "", "del server": "Server deleted.\n",
+	}[verb]
+	if !known {
+		return nil, h.unknown(argv)
+	}
+	if verb == "enable health" || verb == "del server" {
+		h.Units[haproxyUnit].Runs = h.sums("/etc/haproxy")
+	}
+	return []byte(answer + "\n"), nil
 }
 
 // backends are the hosts that HAProxy's configuration names as servers.

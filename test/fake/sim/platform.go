@@ -36,7 +36,7 @@ func (h *Host) NodeLoad([]string) ([]byte, error) {
 
 // matching lists the files that match a pattern and hold text, a line each.
 func (h *Host) matching(text string, patterns ...string) (out []byte) {
-	for _, p := range h.under("/etc") {
+	for _, p := range slices.Concat(h.under("/etc"), h.under("/var/lib/ha-install/kept")) {
 		if slices.ContainsFunc(patterns, func(pattern string) bool { ok, _ := path.Match(pattern, p); return ok }) && bytes.Contains(h.Files[p].Content, []byte(text)) {
 			out = append(out, p+"\n"...)
 		}

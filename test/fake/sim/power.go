@@ -100,7 +100,7 @@ func (h *Host) boot() {
 	h.boots++
 	h.Sysctls, h.Reloaded = h.sums("/etc/sysctl.d"), h.sums("/etc/systemd/system")
 	for _, unit := range slices.Sorted(maps.Keys(h.Units)) {
-		if h.Units[unit].Enabled || unit == "systemd-modules-load.service" {
+		if h.Units[unit].Enabled && !h.staysOut(unit) || unit == "systemd-modules-load.service" {
 			_ = h.start(nil, unit) // a failed unit does not stop the boot
 		}
 	}

@@ -163,6 +163,16 @@ func NotRecovered(w *sim.World) string {
 	return strings.Join(wrong, "; ")
 }
 
+// KeysAndData returns a host's files of etcd and of /etc/kubernetes, also those that were moved aside.
+func KeysAndData(h *sim.Host) (found []string) {
+	for p := range h.Files {
+		if strings.HasPrefix(p, kubehost.EtcdDir) || strings.HasPrefix(p, templates.KubernetesDir) {
+			found = append(found, p)
+		}
+	}
+	return found
+}
+
 // NotReset describes what a reset left behind or wrongly deleted, or returns "".
 func NotReset(w *sim.World, c *inventory.Cluster) string {
 	var bad []string
@@ -179,8 +189,8 @@ func NotReset(w *sim.World, c *inventory.Cluster) string {
 				kept = kept || strings.HasPrefix(p, kubehost.EtcdDir)
 			}
 		}
-		if ih.Role == inventory.RoleControlPlane && !kept {
-			bad = append(bad, ih.Name+": etcd's data was not kept")
+		if ih.Role == inventory.RoleControlPlane && !kept && len(KeysAndData(h)) > 0 {
+			bad = append(bad, ih.Name+": its keys were kept, but not etcd's data")
 		}
 		if h.Rules != 0 && ih.Role != inventory.RoleLoadBalancer {
 			bad = append(bad, ih.Name+": packet filter rules are left")

@@ -379,7 +379,8 @@ func (d hostDiagnosis) withoutData() (lost []string) {
 	return lost
 }
 
-// rejoin is the remedy for a control plane node whose etcd is not a member of the cluster.
+// rejoin is the remedy for a control plane node whose etcd is not a member of the cluster. Its data
+// is kept, because it may have writes that a recovery has lost.
 func (d hostDiagnosis) rejoin(cause facts.Cause) facts.Cause {
 	switch m, _ := d.st.Member(d.h.Name); {
 	case !d.st.Quorum.State.HasQuorum():
@@ -387,5 +388,5 @@ func (d hostDiagnosis) rejoin(cause facts.Cause) facts.Cause {
 	case m.Role != quorum.NoRole:
 		return cause.FixedBy(advice.Replace(d.h.Name))
 	}
-	return cause.FixedBy(advice.New("ha-install remove INVENTORY %s && ha-install apply INVENTORY", d.h.Name))
+	return cause.FixedBy(advice.New("ha-install remove INVENTORY %s --keep-secrets && ha-install apply INVENTORY", d.h.Name))
 }
