@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"github.com/ha-install/ha-install/inventory"
+	"github.com/ha-install/ha-install/test/helper/scenario"
 )
 
 func TestAHostThatHasLeftBootsWithoutHarm(t *testing.T) {
@@ -35,6 +36,12 @@ func TestAHostThatHasLeftBootsWithoutHarm(t *testing.T) {
 			}
 			staysOut(t, o, "cp-2")
 		}},
+		{"a master that has handed over has nothing to boot with", threeMasters, func(t *testing.T, o *Operator) {
+			o.Make(Move{What: "hand over"})
+			if kept := scenario.KeysAndData(o.World.Host("cp-1")); len(kept) > 0 {
+				t.Errorf("cp-1 keeps %q", kept)
+			}
+		}},
 		{"a dropped balancer", threeMasters, func(t *testing.T, o *Operator) {
 			o.PowerOff("lb-1")
 			o.Drop("lb-1")
@@ -59,6 +66,9 @@ func TestAHostThatHasLeftBootsWithoutHarm(t *testing.T) {
 			o.PowerOff("cp-3")
 			o.must("recover INVENTORY --lost cp-2,cp-3")
 			staysOut(t, o, "cp-2", "cp-3")
+			if advice := o.adviceOf(o.Status(o.Current())); !strings.HasPrefix(advice, "ha-install recover") {
+				t.Errorf("status advises %q", advice)
+			}
 		}},
 		{"but all start after a power cut", Layouts[3], func(t *testing.T, o *Operator) {
 			masters := inventory.HostNames(o.Current().ControlPlanes())

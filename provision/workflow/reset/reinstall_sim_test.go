@@ -37,7 +37,7 @@ func usedWorld(t *testing.T, c *inventory.Cluster, dir string) *sim.World {
 	return w
 }
 
-func TestResetKeepsDataAndApplyWorksAgain(t *testing.T) {
+func TestApplyWorksAgainAfterAReset(t *testing.T) {
 	c, dirs := clusters.Prod(), scenario.BaseDirs(t)
 	fakeclock.Run(t, func(t *testing.T) {
 		w := usedWorld(t, c, dirs[0])

@@ -122,7 +122,7 @@ func TestScheduleOffStoppedAnywhere(t *testing.T) {
 	f.Everywhere(t)
 }
 
-func TestResetRemovesTheScheduleAndKeepsBackups(t *testing.T) {
+func TestResetRemovesTheSchedule(t *testing.T) {
 	t.Parallel()
 	c := scenario.BackedUpEvery(scenario.WithoutCA(clusters.Prod()), "6h")
 	start := scenario.WithSchedule(t, c)

@@ -218,7 +218,11 @@ func (d hostDiagnosis) explain(component diagnose.Component, symptom string) (fa
 func (d hostDiagnosis) stopped(unit diagnose.Component) facts.Cause {
 	cause := d.cause("stopped", string(unit)+" is stopped")
 	if m, _ := d.st.Member(d.h.Name); unit == diagnose.Kubelet && m.State == quorum.MemberAbsent && d.h.Files.Marker.Established && d.st.Quorum.State.HasQuorum() {
-		return d.rejoin(d.cause(string(diagnose.Removed), "it is stopped, and not a member of etcd"))
+		cause = d.cause(string(diagnose.Removed), "it is stopped, and not a member of etcd")
+		if d.backFromBeforeRecovery() {
+			return cause.FixedBy(facts.Recover)
+		}
+		return d.rejoin(cause)
 	}
 	if slices.Contains(d.st.Found.StrayMaintenance, d.h.Name) { // its units would ignore a start
 		return cause.FixedBy(state.Absence{Host: d.h.Name}.Command())
