@@ -125,12 +125,12 @@ func TestScheduleOffStoppedAnywhere(t *testing.T) {
 func TestResetRemovesTheSchedule(t *testing.T) {
 	t.Parallel()
 	c := scenario.BackedUpEvery(scenario.WithoutCA(clusters.Prod()), "6h")
-	start := scenario.WithSchedule(t, c)
+	start, dir := scenario.WithSchedule(t, c), t.TempDir()
 	f := scenario.Workflow{
 		Name: "reset of masters that make backups", Cluster: c, Start: start,
 		Run: func(ctx context.Context, w *sim.World, _ bool, cut *sim.Cut) error {
 			w.MayLoseQuorum = true
-			return scenario.ResetAll(ctx, w, c, cut)
+			return scenario.ResetBelow(ctx, w, c, dir, cut)
 		},
 		Wrong: func(w *sim.World) string { return scenario.NotReset(w, c) + stillScheduled(w, c) },
 		About: func(c sim.Call) bool { return strings.Contains(c.Name, "backup") },

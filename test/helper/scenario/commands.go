@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"os"
 	"slices"
 	"strings"
 	"testing"
@@ -291,6 +292,16 @@ var OnlyCP1Survives = recovery.Options{Lost: []string{"cp-2", "cp-3"}}
 // ResetAll runs `ha-install reset` with default options. cut may be nil.
 func ResetAll(ctx context.Context, w *sim.World, c *inventory.Cluster, cut *sim.Cut) error {
 	_, err := ResetWith(ctx, w, c, reset.Options{Backup: BackupsIn(w)}, cut)
+	return err
+}
+
+// ResetBelow is ResetAll with a backup below dir. That outlasts the world, because the run that finishes a killed
+// reset needs its backup.
+func ResetBelow(ctx context.Context, w *sim.World, c *inventory.Cluster, dir string, cut *sim.Cut) error {
+	backups, err := os.MkdirTemp(dir, "backups")
+	if err == nil {
+		_, err = ResetWith(ctx, w, c, reset.Options{Backup: snapshot.Options{Directory: backups}}, cut)
+	}
 	return err
 }
 

@@ -29,7 +29,7 @@ func Resetting(name string, c *inventory.Cluster, start *sim.State, dirs [2]stri
 		Name: name, Cluster: c, Start: start,
 		Run: func(ctx context.Context, w *sim.World, _ bool, cut *sim.Cut) error {
 			w.MayLoseQuorum = true
-			return ResetAll(ctx, w, c, cut)
+			return ResetBelow(ctx, w, c, dirs[0], cut)
 		},
 		Wrong: func(w *sim.World) string { return NotReset(w, c) },
 		Then: func(ctx context.Context, w *sim.World) error {
