@@ -22,7 +22,8 @@ func TestADryRunChangesNothing(t *testing.T) {
 		plan, err := scenario.PlanBy(t.Context(), t, start.World(t, c), c, dirs[0], func(ctx context.Context, s *session.Session) (session.Plan, error) {
 			return reset.Workflow(reset.Options{}).Plan(ctx, s, nil)
 		})
-		if steps := scenario.InState(plan, phase.ToChange); err != nil || !slices.Contains(steps, "w-1: reset") {
+		steps := scenario.InState(plan, phase.ToChange)
+		if err != nil || !slices.Contains(steps, "w-1: reset") || !slices.Contains(steps, "cp-1: wipe") {
 			t.Errorf("the plan has %q: %v", steps, err)
 		}
 	})

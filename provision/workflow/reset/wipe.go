@@ -36,6 +36,14 @@ func (r *clusterReset) wipeMaster(ih inventory.Host) phase.Phase {
 		}
 		return wiped(ctx)
 	}
+	p.After = []string{"reset"} // a plan has no backup to judge
+	p.Foresee = func(ctx context.Context, _ []string) (phase.State, []phase.Change, error) {
+		if r.skipBackupReason() != "" && !strings.Contains(r.note(), afterBackup) {
+			return phase.AlreadyDone, nil, nil
+		}
+		changes, err := p.Explain(ctx)
+		return phase.ToChange, changes, err
+	}
 	return p
 }
 
