@@ -17,15 +17,16 @@ func (o *Operator) wantTainted(want ...string) {
 func TestMaintenanceOfAHostThatIsOff(t *testing.T) {
 	t.Parallel()
 	takeAll(t, []sequence{
-		{"a worker's pods move, and it returns", threeMasters, func(t *testing.T, o *Operator) {
+		{"a worker's pods leave, and it returns", threeMasters, func(t *testing.T, o *Operator) {
 			o.World.AddTenant("shop", 2)
 			o.refuses(beginWhileOff, o.Current(), "w-1 is not off")
 			o.PowerOff("w-1")
 			o.plans(beginWhileOff)
 			o.must(beginWhileOff)
-			if nodes := o.World.TenantPods("shop"); !slices.Equal(nodes, []string{"w-2", "w-2"}) {
+			if nodes := o.World.TenantPods("shop"); slices.Contains(nodes, "w-1") {
 				t.Errorf("the pods run on %q", nodes)
 			}
+			o.wantCordoned("w-1")
 			if o.must(beginWhileOff); o.changed {
 				t.Error("a second run has changed something")
 			}

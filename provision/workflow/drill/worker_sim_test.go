@@ -70,6 +70,7 @@ func (c *nodeController) run(t *testing.T) {
 func TestTheDrillOfAWorker(t *testing.T) {
 	t.Parallel()
 	c, dirs := clusters.Prod(), scenario.BaseDirs(t)
+	c = scenario.WithoutHosts(scenario.FiveMasters(c), []string{"cp-4", "cp-5"}) // it has a second worker
 	start := scenario.InstalledState(t, c, c)
 	fakeclock.Run(t, func(t *testing.T) {
 		w := start.World(t, c)

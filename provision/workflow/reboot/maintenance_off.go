@@ -66,12 +66,19 @@ func (m *maintenance) leaveWhileOff(ctx context.Context) ([]phase.Stage, error) 
 	}
 	next := m.Host.Name + " is out of service\nwhen it is on again, run " + m.absence().Command().String()
 	release := cordon.ReleasePods(m.Session, []string{m.Host.Name}, liveness.StillDead(m.Session, off, false))
-	return phase.List{}.
+	stages := phase.List{}.
 		Step(liveness.ConfirmDead(m.Session, off, noQuorum)).
 		Step(m.recordOff()).
 		Step(spare.DespiteWebhooks(m.Session, m.cordonOff())).
 		Step(spare.DespiteWebhooks(m.Session, release)).
-		Step(phase.Announce("report", next, nil)), nil
+		Step(phase.Announce("report", next, nil))
+	return phase.Wrap(stages, onTheCluster), nil
+}
+
+// onTheCluster keeps a step from being skipped, as those of a host that the run goes on without are.
+func onTheCluster(p phase.Phase) phase.Phase {
+	p.Host = ""
+	return p
 }
 
 // recordOff writes only to the masters, whose entry then counts without the host's mark.
@@ -86,7 +93,7 @@ func (m *maintenance) recordOff() phase.Phase {
 // cordonOff keeps pods away between the end of the taint and the proof of the pod network.
 func (m *maintenance) cordonOff() phase.Phase {
 	return phase.Phase{
-		Name: "cordon", Host: m.Host.Name,
+		Name: "cordon",
 		Do: m.WithAPI(func(ctx context.Context, client *kube.Client) error {
 			return client.Cordon(ctx, m.Host.Name, gatekeeper.MaintenanceCordon)
 		}),
