@@ -301,6 +301,44 @@ func TestApplyRepairsAMasterThatAKilledRolloutLeftDown(t *testing.T) {
 	})
 }
 
+// The power fails in the middle of a node's turn. The gatekeeper takes that for an interrupted upgrade.
+func TestApplyFinishesATurnThatWasCutOff(t *testing.T) {
+	t.Parallel()
+	c, dir := clusters.Prod(), scenario.BaseDirs(t)[0]
+	start, changed := scenario.InstalledState(t, c, c), withSettings(c, 200)
+	cutOff := map[string]*sim.State{"cp-2": nil, "w-1": nil}
+	fakeclock.Run(t, func(t *testing.T) {
+		w := start.SlowWorld(t, c)
+		w.Watch(func(m sim.Moment) {
+			for name, kept := range cutOff {
+				if _, inTurn := w.Host(name).Files[layout.UpgradeMarkerFile]; inTurn && kept == nil {
+					cutOff[name] = m.Keep()
+				}
+			}
+		})
+		scenario.MustApply(t, w, changed, dir)
+	})
+	for name, state := range cutOff {
+		fakeclock.Run(t, func(t *testing.T) {
+			w := state.SlowWorld(t, c)
+			w.Destroy(name)
+			time.Sleep(time.Minute)
+			w.PowerOn(name)
+			w.WaitForHosts()
+			if _, inTurn := w.Host(name).Files[layout.UpgradeMarkerFile]; !inTurn {
+				t.Fatalf("%s has finished its turn", name)
+			}
+			scenario.MustApply(t, w, changed, dir)
+			if bad := slices.Concat(lacking(w, c, 200), scenario.NotUpgraded(w, changed), w.Violations()); len(bad) > 0 {
+				t.Errorf("after %s: %q", name, bad)
+			}
+			if !strings.Contains(fileOn(w, "cp-1", applied.File), "maxPods") {
+				t.Errorf("after %s, the settings are not recorded", name)
+			}
+		})
+	}
+}
+
 func asJSON(t *testing.T, v any) string {
 	data, err := json.Marshal(v)
 	if err != nil {
