@@ -117,7 +117,7 @@ func (t Timer) leaveResident(ctx context.Context, h host.Host) (files []string, 
 	if _, err := hostfiles.MarkPending(ctx, h, t.Name, nil, t.Config); err != nil { // a sign must outlast the configuration
 		return nil, err
 	}
-	if err := system.RunAll(ctx, h, []string{"rm", "-f", t.Config}); err != nil {
+	if err := system.RunAll(ctx, h, append([]string{"rm", "-rf", t.Config}, t.data...)); err != nil {
 		return nil, err
 	}
 	return nil, system.StopUnits(ctx, h, []string{"systemctl", "try-restart"}, templates.LogService)

@@ -127,8 +127,8 @@ func (j *judged) clusterFaults() (all []alert.Alert) {
 		text := fmt.Sprintf("%s does not reach the endpoint %s: %s", j.self, e.Address, e.Err)
 		all = append(all, endpointDown.at("", text, j.causeOfKind("endpoint")))
 	}
-	if len(j.verdict.Unprotected) > 0 {
-		all = append(all, unprotected.at("", j.verdict.Unprotected[0].Text, j.causeOfKind("unprotected")))
+	if cause := j.cause(func(c facts.Cause) bool { return c.Kind == "unprotected" && c.Host == "" }); cause.Kind != "" { // else it is a renewal's
+		all = append(all, unprotected.at("", cause.Text, cause))
 	}
 	return all
 }

@@ -27,6 +27,7 @@ type unitKind struct {
 	needs  []string // files
 	from   string   // or the package that provides it
 	config string   // a directory
+	unread string   // the beginning of the paths in it that are another unit's
 }
 
 func unitKinds() map[string]unitKind {
@@ -35,7 +36,7 @@ func unitKinds() map[string]unitKind {
 		"kubelet.service":              {needs: []string{"/usr/local/bin/kubelet", "/etc/systemd/system/kubelet.service"}, config: "/etc/systemd/system/kubelet.service.d"},
 		"haproxy.service":              {from: "haproxy", config: "/etc/haproxy"},
 		"keepalived.service":           {from: "keepalived", config: "/etc/keepalived"},
-		templates.BackupTimer:          {needs: templates.BackupUnits(), config: "/etc/ha-install"},
+		templates.BackupTimer:          {needs: templates.BackupUnits(), config: "/etc/ha-install", unread: "/etc/ha-install/alerts"},
 		templates.BackupService:        {needs: templates.BackupUnits()},
 		templates.LogService:           {needs: []string{templates.LogUnit}, config: "/etc/ha-install"},
 		templates.RenewalTimer:         {needs: templates.RenewalUnits()[:2]},
@@ -246,6 +247,16 @@ func (h *Host) sums(dir string) string {
 		}
 	}
 	return b.String()
+}
+
+// configOf is sums for the files that a unit reads.
+func (h *Host) configOf(kind unitKind) (read string) {
+	for line := range strings.Lines(h.sums(kind.config)) {
+		if kind.unread == "" || !strings.HasPrefix(line, kind.unread) {
+			read += line
+		}
+	}
+	return read
 }
 
 // Query implements host.Reader.

@@ -65,7 +65,7 @@ func (w *World) withoutLostHolders(objects string) string {
 
 // stale reports whether a running unit works from what is on disk now.
 func (h *Host) stale(unit string) string {
-	if u := h.Units[unit]; u.Active && u.Runs != h.sums(h.w.units[unit].config) {
+	if u := h.Units[unit]; u.Active && u.Runs != h.configOf(h.w.units[unit]) {
 		return "runs an old configuration"
 	}
 	return ""

@@ -131,7 +131,7 @@ func (h *Host) start(argv []string, unit string) error {
 		return nil // systemd keeps restarting it
 	}
 	h.waits = h.waits || unit == "kubelet.service" && !h.etcdProcess()
-	u.Active, u.Runs = true, h.sums(kind.config)
+	u.Active, u.Runs = true, h.configOf(kind)
 	if unit == haproxyUnit {
 		h.drained = map[string]bool{} // a new process
 	}

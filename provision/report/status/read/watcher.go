@@ -40,12 +40,22 @@ func OwnHost(ctx context.Context, h host.Reader, c *inventory.Cluster, ih invent
 	own.check("whether an operation is unfinished", func() (err error) { st.Files, err = gatekeeper.ReadHost(ctx, h, ih.Role); return err })
 	own.check("its disks", func() (err error) { st.Disks, err = probeDisks(ctx, h); return err })
 	own.check("its backups", func() error { return own.backups(ctx, h) })
-	own.renewal(ctx, h)
+	own.check("its renewal timer", func() (err error) { st.Renewal, err = readOwnRenewal(ctx, h); return err })
 	own.checks.Wait()
 	slices.Sort(st.Unchecked)
 	st.SSH, st.Clock = facts.OK, nil       // it has no second clock
 	st.APIServerAge = st.Uptime.Duration() // after a boot, the timers get time to catch up
 	return st
+}
+
+// readOwnRenewal asks the timer whether it renews, because the record of an inventory lacks that default.
+func readOwnRenewal(ctx context.Context, h host.Reader) (*facts.Renewal, error) {
+	s, err := readRenewalStatus(ctx, h)
+	if err != nil || s == nil {
+		return nil, err
+	}
+	renewal, _ := timerJobs(inventory.Spec{Certificates: inventory.Certificates{AutoRenew: !s.RenewalConfig.NoRenewal}}, s)
+	return renewal, nil
 }
 
 // probeDisks is probeNode without the sizes of what was moved aside, which can take seconds to add up.

@@ -3,11 +3,15 @@ package simulated
 
 import (
 	"context"
+	"errors"
 	"fmt"
+	"net"
 	"os"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
+	"syscall"
 	"testing"
 	"time"
 
@@ -17,7 +21,9 @@ import (
 	"github.com/ha-install/ha-install/provision/etcd/quorum"
 	"github.com/ha-install/ha-install/provision/machine/kubehost"
 	"github.com/ha-install/ha-install/provision/machine/layout"
+	"github.com/ha-install/ha-install/provision/remote/host"
 	"github.com/ha-install/ha-install/provision/report/status"
+	"github.com/ha-install/ha-install/provision/run/applied"
 	"github.com/ha-install/ha-install/provision/workflow/timers"
 	"github.com/ha-install/ha-install/provision/workflow/watch"
 	"github.com/ha-install/ha-install/templates"
@@ -181,6 +187,21 @@ func TestAMissingURLRefusesApplyBeforeAnyChange(t *testing.T) {
 	})
 }
 
+// besideBalancers lets a balancer that has power answer at its own address, as a real one does. The simulator knows only the VIP.
+type besideBalancers struct {
+	host.Host
+	c *inventory.Cluster
+}
+
+func (m besideBalancers) DialContext(ctx context.Context, network, address string) (net.Conn, error) {
+	conn, err := m.Host.DialContext(ctx, network, address)
+	ip, _, _ := net.SplitHostPort(address)
+	if errors.Is(err, syscall.ECONNREFUSED) && slices.ContainsFunc(m.c.Balancers(), func(ih inventory.Host) bool { return ih.InternalAddress == ip }) {
+		return m.Host.DialContext(ctx, network, m.c.Spec.Endpoint.Address())
+	}
+	return conn, err
+}
+
 // watchFrom runs cp-1's watcher for that long. The simulated etcd keeps none of its keys, so it sends by itself.
 func watchFrom(t *testing.T, w *sim.World, c *inventory.Cluster, d time.Duration) (told []string, last status.Status) {
 	ctx, self := w.Begin(t.Context(), nil), c.ControlPlanes()[0]
@@ -191,7 +212,7 @@ func watchFrom(t *testing.T, w *sim.World, c *inventory.Cluster, d time.Duration
 	watcher := watch.New(watch.Options{
 		Config:    templates.AlertsConfig{Cluster: c.Metadata.Name, Host: self.Name, Address: self.IP().String()},
 		Receivers: []templates.AlertReceiver{{Name: "chat", Format: inventory.AlertsJSON}},
-		Master:    master, Root: t.TempDir(), Tell: func(string) {}, IsTrial: func(context.Context) (bool, error) { return false, nil },
+		Master:    besideBalancers{master, c}, Root: t.TempDir(), Tell: func(string) {}, IsTrial: func(context.Context) (bool, error) { return false, nil },
 		Send: func(_ context.Context, _ templates.AlertReceiver, m alert.Message) error {
 			for _, n := range m.Notices {
 				if n.Kind != alert.KindTest && n.Kind != "unwatched" {
@@ -207,6 +228,13 @@ func watchFrom(t *testing.T, w *sim.World, c *inventory.Cluster, d time.Duration
 	}
 	watcher.Status(func(st status.Status) { last = st })
 	return told, last
+}
+
+// failRenewal also takes autoRenew out of the record, which does not have it if it is on by default.
+func failRenewal(w *sim.World) {
+	h := w.Host("cp-1")
+	h.Put(templates.RenewalStatePath, 0o600, `{"error":"no CA"}`)
+	h.Put(applied.File, 0o600, regexp.MustCompile(`"autoRenew": ?true`).ReplaceAllString(string(h.Files[applied.File].Content), `"window":""`))
 }
 
 func TestWhatAMasterTells(t *testing.T) {
@@ -234,7 +262,7 @@ func TestWhatAMasterTells(t *testing.T) {
 		"an interrupted upgrade": {func(w *sim.World) { w.Host("cp-1").Put(layout.UpgradeMarkerFile, 0o600, "") }, 2 * time.Minute, []string{
 			"warning interrupted | an upgrade of cp-1 was interrupted | ha-install upgrade INVENTORY",
 		}},
-		"a failing renewal": {func(w *sim.World) { w.Host("cp-1").Put(templates.RenewalStatePath, 0o600, `{"error":"no CA"}`) }, 16 * time.Minute, []string{
+		"a failing renewal": {failRenewal, 16 * time.Minute, []string{
 			"warning renewal-failing | cp-1: automatic renewal of certificates: no CA | ha-install certs renew INVENTORY",
 		}},
 	} {
