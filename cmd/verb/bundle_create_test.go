@@ -34,17 +34,17 @@ func withMirror(t *testing.T) {
 
 func TestBundleCreate(t *testing.T) {
 	withMirror(t)
-	const create = "bundle create --kubernetes 1.37 --arch aarch64,X86_64, --distribution Bookworm,debian-12 --skip-signatures Kubectl"
+	const create = "bundle create --kubernetes 1.38 --arch aarch64,X86_64, --distribution Bookworm,debian-12 --skip-signatures Kubectl"
 	var made bundlecmd.Created
-	out := says(t, create+" -o json", 0, "Kubernetes 1.37 is v1.37.99", "downloaded ", "signatures were skipped")
-	if err := json.Unmarshal([]byte(out), &made); err != nil || made.File != "ha-install-bundle-v1.37.99-amd64-arm64.tar" {
+	out := says(t, create+" -o json", 0, "Kubernetes 1.38 is v1.38.99", "downloaded ", "signatures were skipped")
+	if err := json.Unmarshal([]byte(out), &made); err != nil || made.File != "ha-install-bundle-v1.38.99-amd64-arm64.tar" {
 		t.Fatalf("%s: %v", out, err)
 	}
 	says(t, "bundle verify "+made.File, 0, "only sums were checked for kubectl\n")
-	says(t, "bundle inspect "+made.File, 0, "https://dl.k8s.io/release/v1.37.99/bin/linux/arm64/kubelet\n  sha256 ",
+	says(t, "bundle inspect "+made.File, 0, "https://dl.k8s.io/release/v1.38.99/bin/linux/arm64/kubelet\n  sha256 ",
 		"signed by  krel-staging@", "NOT CHECKED", "mirror     http://127.0.0.1:", "packages for debian 12")
 
-	says(t, create+" -o again.tar", 0, "again.tar: Kubernetes v1.37.99")
+	says(t, create+" -o again.tar", 0, "again.tar: Kubernetes v1.38.99")
 	first, _ := os.ReadFile(made.File)
 	if again, _ := os.ReadFile("again.tar"); string(first) != string(again) {
 		t.Error("the same request gave other bytes")
@@ -76,15 +76,15 @@ func TestBundleCreateRefusesBeforeItDownloads(t *testing.T) {
 	says(t, "bundle create -o nowhere/b.tar", exitcode.Usage, "nowhere")
 	says(t, "init mine.yaml", 0)
 	says(t, "bundle create -o mine.yaml", exitcode.Usage, "is not a bundle")
-	says(t, "bundle create --kubernetes v1.37.98", exitcode.Other, "/v1.37.98/", "ha-install versions")
+	says(t, "bundle create --kubernetes v1.38.98", exitcode.Other, "/v1.38.98/", "ha-install versions")
 }
 
 func TestVerbsAskUpstreamForReleases(t *testing.T) {
 	withMirror(t)
 	says(t, "versions", 0, "UPSTREAM HAS", miniature.Version, inventory.TestedVersions[0])
-	says(t, "versions -o json", 0, `"v1.37.99"`)
+	says(t, "versions -o json", 0, `"v1.38.99"`)
 	file := writeInventory(t, func(text string) string { return strings.Replace(text, "  software: {bundle: bundle.tar}\n", "", 1) })
 	says(t, "versions "+file, exitcode.Unreachable, miniature.Version)
-	says(t, "upgrade --plan --to stable "+file, exitcode.Unreachable, "Kubernetes stable is v1.37.99")
+	says(t, "upgrade --plan --to stable "+file, exitcode.Unreachable, "Kubernetes stable is v1.38.99")
 	says(t, "upgrade --plan --to stable "+writeInventory(t, nil), exitcode.Usage, "source bundle")
 }

@@ -16,7 +16,7 @@ import (
 	"github.com/ha-install/ha-install/test/fake/mirror/miniature"
 )
 
-const miniatureCatalog = " --kubernetes 1.37 --arch amd64,arm64 --distribution bookworm"
+const miniatureCatalog = " --kubernetes 1.38 --arch amd64,arm64 --distribution bookworm"
 
 func TestSoftwareCheckReportsEveryMismatch(t *testing.T) {
 	m, stranger := miniature.New(t), miniature.New(t)
@@ -34,7 +34,7 @@ func TestSoftwareCheckReportsEveryMismatch(t *testing.T) {
 	if err := json.Unmarshal([]byte(says(t, "software check -o json"+miniatureCatalog, exitcode.Mismatch, "skipSignatures: [kubeadm]")), &report); err != nil {
 		t.Fatal(err)
 	}
-	for _, want := range []string{"kubeadm v1.37.99 amd64 unsigned", "kubelet v1.37.99 arm64 missing", "kubelet v1.37.99 amd64 ok", "packages for debian 12 arm64 ok",
+	for _, want := range []string{"kubeadm v1.38.99 amd64 unsigned", "kubelet v1.38.99 arm64 missing", "kubelet v1.38.99 amd64 ok", "packages for debian 12 arm64 ok",
 		"runc " + upstream.Runc + " arm64 wrong-signature", upstream.FlannelImage + " amd64 ok", "registry.k8s.io/pause:3.10.99 amd64 ok"} {
 		if !slices.ContainsFunc(report.Downloads, func(c upstream.Checked) bool { return c.Name+" "+c.Arch+" "+c.Status == want }) {
 			t.Errorf("no %q in %+v", want, report)
@@ -68,13 +68,13 @@ func TestAMirrorWithOnlyTheListedSourcesIsEnough(t *testing.T) {
 		}
 		m.ServeHTTP(w, r)
 	}))
-	says(t, "bundle create -o "+t.TempDir()+strings.Replace(miniatureCatalog, "1.37", miniature.Version, 1), 0)
+	says(t, "bundle create -o "+t.TempDir()+strings.Replace(miniatureCatalog, "1.38", miniature.Version, 1), 0)
 }
 
 func TestSoftwareCache(t *testing.T) {
 	withMirror(t)
 	says(t, "bundle create --network-policy ignore --distribution none", 0)
-	if out := says(t, "software cache", 0, "kubelet v1.37.99", " ready ", "signed by krel-staging@"); strings.Contains(out, "kube-router") {
+	if out := says(t, "software cache", 0, "kubelet v1.38.99", " ready ", "signed by krel-staging@"); strings.Contains(out, "kube-router") {
 		t.Errorf("kube-router was downloaded:\n%s", out)
 	}
 	file := writeInventory(t, func(text string) string {

@@ -139,7 +139,7 @@ func TestAbsentAndWrongSignaturesAreReportedTogether(t *testing.T) {
 		}
 	}), "/kube-proxy/ .sig", "/kube-apiserver/ .sig"))
 	_, err := fetch(t, "runc")
-	wantError(t, err, "kube-proxy:v1.37.99 has no signature", "skipSignatures: [kube-apiserver, kube-proxy, runc]", "kubectl was not verified", "extraTrust")
+	wantError(t, err, "kube-proxy:v1.38.99 has no signature", "skipSignatures: [kube-apiserver, kube-proxy, runc]", "kubectl was not verified", "extraTrust")
 	_, err = fetch(t, "kube-apiserver", "kube-proxy", "runc")
 	wantError(t, err, "kubectl was not verified")
 

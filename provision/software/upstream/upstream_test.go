@@ -70,10 +70,10 @@ cni-plugin/loopback
 cni-plugin/portmap
 cni-plugin/vlan
 ` + upstream.ProbeImage + ` signed probe
-registry.k8s.io/kube-apiserver:v1.37.99 signed masters
-registry.k8s.io/kube-controller-manager:v1.37.99 signed masters
-registry.k8s.io/kube-scheduler:v1.37.99 signed masters
-registry.k8s.io/kube-proxy:v1.37.99 signed
+registry.k8s.io/kube-apiserver:v1.38.99 signed masters
+registry.k8s.io/kube-controller-manager:v1.38.99 signed masters
+registry.k8s.io/kube-scheduler:v1.38.99 signed masters
+registry.k8s.io/kube-proxy:v1.38.99 signed
 registry.k8s.io/coredns/coredns:v1.14.99 signed
 registry.k8s.io/pause:3.10.99 signed
 registry.k8s.io/etcd:3.7.5-0 signed masters
@@ -238,12 +238,12 @@ func TestASumOutsideTheSignedTextIsRefused(t *testing.T) {
 
 func TestChoices(t *testing.T) {
 	m := miniature.New(t)
-	must(t, m.Kubernetes("v1.38.1", nil, nil))
-	must(t, m.Put("dl.k8s.io/release", mirror.Files{"stable-1.20.txt": []byte("v1.37.3"), "stable-1.21.txt": []byte("<html>")}))
+	must(t, m.Kubernetes("v1.39.1", nil, nil))
+	must(t, m.Put("dl.k8s.io/release", mirror.Files{"stable-1.20.txt": []byte("v1.38.3"), "stable-1.21.txt": []byte("<html>")}))
 	miniature.Serve(t, m, m)
 	for text, want := range map[string]string{
-		"1.37": miniature.Version, "V1.37": miniature.Version, "1.37.x": miniature.Version, "stable-1.37": miniature.Version,
-		" Stable": "v1.38.1", "1.36.2": "v1.36.2", "1.50": "stable-1.50.txt", "1.20": "names no release", "1.21": "names no release",
+		"1.38": miniature.Version, "V1.38": miniature.Version, "1.38.x": miniature.Version, "stable-1.38": miniature.Version,
+		" Stable": "v1.39.1", "1.36.2": "v1.36.2", "1.50": "stable-1.50.txt", "1.20": "names no release", "1.21": "names no release",
 		"": "not the version", "latest": "not the version", "v1.38.0-rc.0": "not the version",
 	} {
 		got := ""

@@ -18,7 +18,7 @@ import (
 )
 
 // Version is a patch that no table of the product knows, and so are its tags of CoreDNS and pause.
-const Version = "v1.37.99"
+const Version = "v1.38.99"
 
 // Both are the architectures that the mirror has.
 var Both = mirror.Architectures{"amd64", "arm64"}
