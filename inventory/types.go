@@ -88,7 +88,7 @@ type Spec struct {
 	// Marks a cluster that kubeadm made. ha-install adopt --from writes this section. Default: the cluster
 	// is one that ha-install made.
 	Adopted *Adoption `json:"adopted,omitempty"`
-	// How soon a dead leader is replaced. Default: standard.
+	// How soon a dead leader, or the pods of a dead node, are replaced. Default: standard.
 	Failover Failover `json:"failover,omitempty"`
 	// Who opens the cluster's ports in a host's firewalld, ufw or nftables. Default: check.
 	Firewall FirewallMode `json:"firewall,omitempty"`

@@ -45,8 +45,10 @@ func (h Host) NodeFiles(in NodeInputs) ([]templates.File, error) {
 
 // Node is a node with these files. kubeadm starts the kubelet of one that is not in service yet.
 func (h Host) Node(files []host.File, inService bool) Set {
-	kubelet := Unit{Name: "kubelet", Reads: []string{templates.ProxyPath, logindDelay, templates.KubeletLimitsPath}, Reload: "restart"}
-	if !inService {
+	kubelet := Unit{Name: "kubelet", Reads: []string{templates.ProxyPath, logindDelay}, Reload: "restart"}
+	if inService { // a join or an upgrade starts the kubelet with its limits anyway
+		kubelet.Reads = append(kubelet.Reads, templates.KubeletLimitsPath)
+	} else {
 		kubelet.MayRest, kubelet.Reload = true, "try-restart"
 	}
 	runtimeFiles := []string{templates.ContainerdConfigPath, templates.ProxyPath, templates.OpenFilesPath}
