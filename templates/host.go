@@ -56,7 +56,11 @@ func HostFiles(c *inventory.Cluster, h inventory.Host, bundled ...string) ([]Fil
 
 // JoinFiles are the part of HostFiles that leaves the host's runtime and units alone.
 func JoinFiles(c *inventory.Cluster, h inventory.Host) []File {
-	return []File{embedded("modules.conf", "/etc/modules-load.d/ha-install.conf"), {Path: SysctlPath, Mode: 0o644, Content: sysctls(c.For(h))}, nodeName(c, h)}
+	return []File{
+		embedded("modules.conf", "/etc/modules-load.d/ha-install.conf"),
+		{Path: SysctlPath, Mode: 0o644, Content: sysctls(c.For(h))},
+		nodeName(c, h),
+	}
 }
 
 // KubeletArguments are the arguments of the kubelet in kubeadm's drop-in.

@@ -59,6 +59,12 @@ func ServingAddresses(ih inventory.Host) []netip.Addr {
 	return all
 }
 
+// lacksOwnAddress reports whether a host's kubeletArgs give its Node an address that its certificate does not have.
+func lacksOwnAddress(c *x509.Certificate, ih inventory.Host) bool {
+	own := ServingAddresses(ih)[len(ih.IPs()):]
+	return len(own) > 0 && c.VerifyHostname(own[0].String()) != nil
+}
+
 func sign(k *Kit, ih inventory.Host, rule ServingCertRule) phase.Phase {
 	var old *x509.Certificate
 	change := phase.Change{Kind: phase.ChangeCertificate, Name: certs.KubeletServer, Text: "signed with the cluster's CA", Withheld: phase.WithheldGenerated}
@@ -67,7 +73,9 @@ func sign(k *Kit, ih inventory.Host, rule ServingCertRule) phase.Phase {
 		if old == nil {
 			return true, err
 		}
-		return !k.Secrets.CA.OutlastsNode(old) && !rule.selects(old, k.Secrets.CA.SignedNode(old), time.Now()), nil
+		ours := k.Secrets.CA.SignedNode(old)
+		due := k.Secrets.CA.OutlastsNode(old) || ours && lacksOwnAddress(old, ih) || rule.selects(old, ours, time.Now())
+		return !due, nil
 	}
 	return phase.Phase{
 		Name: "serving-certificate", Host: ih.Name, Done: done,

@@ -65,7 +65,7 @@ func Facts() []Claim {
 }
 
 func nodeLoad() Claim {
-	return Claim{"a host tells its limits and its load in eight numbers", []string{"sh ... ha-install-load"}, func(ctx context.Context, s *Scene) string {
+	return Claim{"a host tells its load", []string{"sh ... ha-install-load"}, func(ctx context.Context, s *Scene) string {
 		out, err := s.Host.Query(ctx, "sh", "-c", shell.Text("defaults/load.sh"), "ha-install-load")
 		if err != nil || !eightNumbers.Match(out) {
 			return fmt.Sprintf("%q, %v", out, err)
