@@ -85,18 +85,18 @@ func (m *Members) kept(r route) *conn {
 	return m.conns[r]
 }
 
-// keep caches a connection that has answered. It returns false after Close.
-func (m *Members) keep(r route, c *conn) bool {
+// keep caches a connection that has answered, and returns the one to use, or nil after Close. If another caller
+// has connected meanwhile, its connection stays: it may be in use.
+func (m *Members) keep(r route, c *conn) *conn {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	if m.closed {
-		return false
+		return nil
 	}
-	if old := m.conns[r]; old != nil && old != c {
-		go old.Close()
+	if m.conns[r] == nil {
+		m.conns[r] = c
 	}
-	m.conns[r] = c
-	return true
+	return m.conns[r]
 }
 
 func (m *Members) drop(r route, c *conn) {
@@ -142,11 +142,14 @@ func (m *Members) reach(ctx context.Context, url string, via Target) (*conn, *qu
 		c.Close()
 		return nil, nil, quorum.Attempt{Via: via.Name, Outcome: o, Err: why}
 	}
-	if !m.keep(r, c) {
+	kept := m.keep(r, c)
+	if kept != c {
 		c.Close()
+	}
+	if kept == nil {
 		return nil, nil, quorum.Attempt{Via: via.Name, Outcome: quorum.VantageDown, Err: errClosed.Error()}
 	}
-	return c, s, quorum.Attempt{Via: via.Name, Outcome: quorum.Answered}
+	return kept, s, quorum.Attempt{Via: via.Name, Outcome: quorum.Answered}
 }
 
 // tlsLifetime is how long a client certificate is used before it is read again.

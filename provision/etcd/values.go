@@ -9,6 +9,7 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 	"golang.org/x/sync/errgroup"
 
+	"github.com/ha-install/ha-install/provision/base/parallel"
 	"github.com/ha-install/ha-install/templates/timing"
 )
 
@@ -33,6 +34,45 @@ func (m *Members) Keys(ctx context.Context, directory string) (keys []string, _ 
 func (c *conn) keys(ctx context.Context, directory string) (keys []string, _ error) {
 	err := c.visitKeys(ctx, directory, clientv3.GetPrefixRangeEnd(directory), 0, func(key string, _ int64) { keys = append(keys, key) })
 	return keys, err
+}
+
+// FirstValue returns the first key that starts with directory, or "", and its value.
+func (m *Members) FirstValue(ctx context.Context, directory string) (key string, value []byte, _ error) {
+	c, _, err := m.quorate(ctx, 0, nil)
+	if err != nil {
+		return "", nil, fmt.Errorf("etcd: read %s: %w", directory, err)
+	}
+	ctx, cancel := timing.WithTimeout(ctx, rangeTimeout, timing.CallTrips)
+	defer cancel()
+	page, err := c.Get(ctx, directory, clientv3.WithPrefix(), clientv3.WithLimit(1))
+	if err != nil {
+		return "", nil, fmt.Errorf("etcd: read %s: %w", directory, err)
+	}
+	if len(page.Kvs) == 0 {
+		return "", nil, nil
+	}
+	return string(page.Kvs[0].Key), page.Kvs[0].Value, nil
+}
+
+// Values returns the values of those of a few keys that exist.
+func (m *Members) Values(ctx context.Context, keys []string) (map[string][]byte, error) {
+	c, _, err := m.quorate(ctx, 0, nil)
+	var answers []*clientv3.GetResponse
+	if err == nil {
+		ctx, cancel := timing.WithTimeout(ctx, rangeTimeout, timing.CallTrips)
+		defer cancel()
+		answers, err = parallel.Try(len(keys), keys, func(key string) (*clientv3.GetResponse, error) { return c.Get(ctx, key) })
+	}
+	if err != nil {
+		return nil, fmt.Errorf("etcd: read values: %w", err)
+	}
+	values := map[string][]byte{}
+	for _, answer := range answers {
+		for _, kv := range answer.Kvs {
+			values[string(kv.Key)] = kv.Value
+		}
+	}
+	return values, nil
 }
 
 // KeyRevisions returns every key with the revision of its last change, and the revision at which it has read them all.

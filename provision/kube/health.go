@@ -134,6 +134,7 @@ type Leader struct {
 	Node      string        `json:"node"`
 	Age       units.Seconds `json:"ageSeconds"` // since the last renewal, by the clock of this machine
 	Renewed   time.Time     `json:"-"`          // by the leader's own clock
+	Since     time.Time     `json:"-"`          // when it took the lease, likewise; zero if unknown
 }
 
 // electing are the components that use leader election.
@@ -167,6 +168,9 @@ func (c *Client) Elected(ctx context.Context) ([]Leader, error) {
 		}
 		l := Leader{Component: component, Age: units.Seconds(time.Since(lease.Spec.RenewTime.Time)), Renewed: lease.Spec.RenewTime.Time}
 		l.Node, _, _ = strings.Cut(*holder, "_")
+		if taken := lease.Spec.AcquireTime; taken != nil {
+			l.Since = taken.Time
+		}
 		leaders = append(leaders, l)
 	}
 	return leaders, nil

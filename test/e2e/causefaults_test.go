@@ -27,7 +27,7 @@ const keptDir = "/root/kept-by-fault"
 const manifestsDir = "/etc/kubernetes/manifests/"
 
 func causedFaults() []causedFault {
-	return slices.Concat(unitFaults(), podFaults(), objectFaults(), resourceFaults(), certificateFaults(), etcdFaults())
+	return slices.Concat(unitFaults(), podFaults(), objectFaults(), resourceFaults(), certificateFaults(), etcdFaults(), pathFaults())
 }
 
 func runsOn(host, script string) func(*testing.T) {

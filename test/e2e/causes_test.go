@@ -30,6 +30,7 @@ func causes(t *testing.T) {
 	for _, f := range causedFaults() {
 		t.Run(f.name, f.play)
 	}
+	t.Run("the operator has a ProxyCommand", proxyCommandIsTheCause)
 }
 
 func (f causedFault) play(t *testing.T) {
@@ -97,11 +98,18 @@ func runAsPrinted(t *testing.T, host, line, answer string) {
 		shell(t, host, line)
 		return
 	}
+	if strings.HasPrefix(line, "kubectl ") && strings.Contains(line, ">>") { // it keeps a copy, which needs a shell
+		shell(t, "cp-1", "mkdir -p "+keptDir+"; cd "+keptDir+"; export KUBECONFIG=/etc/kubernetes/admin.conf; "+line+" && grep -q '^kind:' ./*.yaml")
+		return
+	}
 	for part := range strings.SplitSeq(line, " && ") {
 		if words := strings.Fields(part); words[0] == "kubectl" {
 			kubectl(t, words[1:]...)
 		} else {
 			x := atTerminal(t, words[1:]...)
+			if words[1] == "apply" { // it may follow a verb that asks for a host's name
+				answer = "yes"
+			}
 			x.types(t, answer+"\n")
 			x.end(t, 0)
 		}

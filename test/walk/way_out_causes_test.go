@@ -283,6 +283,15 @@ var causes = map[string]situation{
 		o.World.API.Set("networkpolicies", "default", "deny", kubeapi.Object{})
 		return func() { o.World.API.Remove("networkpolicies", "default", "deny") }
 	}},
+	"stored-unreadable":   {threeMasters, unreadableSecret},
+	"member-foreign":      on(threeMasters, func(o *Operator) { o.World.Host("cp-1").RestoreAlone() }),
+	"master-differs":      on(threeMasters, func(o *Operator) { o.otherTokenKey("cp-2") }),
+	"webhook-hangs":       webhookAt(admissionv1.Ignore, sim.Stranger{Hangs: true}),
+	"call-fails":          webhookAt(admissionv1.Fail, sim.Stranger{Plain: true}),
+	"kubelet-unreachable": {threeMasters, kubeletRejectsMaster},
+	"controller-stalled":  {threeMasters, idleScheduler},
+	"ssh-settings":        after(),
+
 	"webhook-dead": object("validatingwebhookconfigurations", "left", admissionv1.ValidatingWebhookConfiguration{Webhooks: []admissionv1.ValidatingWebhook{{
 		Name: "a.example.com", Rules: make([]admissionv1.RuleWithOperations, 1),
 		ClientConfig: admissionv1.WebhookClientConfig{Service: &admissionv1.ServiceReference{Namespace: "default", Name: "gone"}},

@@ -101,6 +101,8 @@ func TestEachCauseHasAWayOut(t *testing.T) {
 			st := o.Status(o.Current())
 			if wrap := passing[kind]; wrap != nil {
 				st = o.statusThrough(wrap)
+			} else if kind == "ssh-settings" {
+				st = o.statusWithProxyCommand()
 			}
 			i := slices.IndexFunc(st.Causes, func(c status.Cause) bool { return c.Kind == kind })
 			if i < 0 {

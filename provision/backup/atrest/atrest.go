@@ -3,6 +3,7 @@ package atrest
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"crypto/aes"
 	"crypto/cipher"
@@ -120,6 +121,11 @@ func (k Keys) of(resource string) (all []provider) {
 		return []provider{{}}
 	}
 	return all
+}
+
+// WrittenPrefix starts every value of the resource that an API server with these keys writes.
+func (k Keys) WrittenPrefix(resource string) string {
+	return cmp.Or(k.of(resource)[0].prefix, string(objectMagic))
 }
 
 // Open returns the object that etcd stores under key, and whether an API server could read it.

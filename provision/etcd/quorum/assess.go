@@ -43,6 +43,7 @@ type assessment struct {
 }
 
 func newAssessment(o Observation) *assessment {
+	o.Views = withoutEchoes(o.Views)
 	a := &assessment{o: o, v: Verdict{At: o.At, Alarms: o.Alarms, Write: o.Write}}
 	a.chooseCluster()
 	a.chooseLeader()
@@ -51,10 +52,10 @@ func newAssessment(o Observation) *assessment {
 }
 
 // chooseCluster picks the cluster ID with the most linearizable reads, then the one with
-// the most answering members.
+// the most answering members, and then the one with the highest revision.
 func (a *assessment) chooseCluster() {
 	groups := map[MemberID][]*View{}
-	var ids []MemberID // in the inventory's order, which decides a tie
+	var ids []MemberID
 	for i := range a.o.Views {
 		if v := &a.o.Views[i]; v.Last != nil {
 			if groups[v.Last.ClusterID] == nil {
@@ -72,8 +73,12 @@ func (a *assessment) chooseCluster() {
 		}
 		return n
 	}
-	slices.SortStableFunc(ids, func(x, y MemberID) int {
-		return cmp.Or(cmp.Compare(quorate(y), quorate(x)), cmp.Compare(len(groups[y]), len(groups[x])))
+	revision := func(id MemberID) int64 {
+		return slices.MaxFunc(groups[id], func(x, y *View) int { return cmp.Compare(x.Last.Revision, y.Last.Revision) }).Last.Revision
+	}
+	slices.SortFunc(ids, func(x, y MemberID) int {
+		return cmp.Or(cmp.Compare(quorate(y), quorate(x)), cmp.Compare(len(groups[y]), len(groups[x])),
+			cmp.Compare(revision(y), revision(x)), cmp.Compare(x, y))
 	})
 	if len(ids) > 0 {
 		a.v.ClusterID, a.main = ids[0], groups[ids[0]]
@@ -252,6 +257,7 @@ func (a *assessment) fill(m *Member, v *View) {
 	if v.Last == nil {
 		return
 	}
+	m.servesOther = v.Last.ClusterID != a.v.ClusterID || a.leadsAlone(v)
 	m.RaftIndex, m.AppliedIndex = v.Last.RaftIndex, v.Last.AppliedIndex
 	m.DBSize, m.DBInUse, m.DBQuota = v.Last.DBSize, v.Last.DBInUse, v.Last.DBQuota
 	m.Version, m.FsyncP99 = v.Last.Version, v.FsyncP99

@@ -109,7 +109,9 @@ func TestAssess(t *testing.T) {
 			}
 			w := &o.Views[0]
 			w.Last.Leader, w.Last.Term, w.Last.AppliedIndex, w.Local, w.Agreed = 1, 2, 9, listOf(1), listOf(1)
-		}, history("leader:cp-1")}, Split, 2, 0, 1, MemberIsolated, "cp-1 follows leader 1 at term 2"},
+		}}, Split, 2, 0, 1, MemberForeign, "cp-1 serves a cluster of its own"},
+		{"so is one that follows another leader for long", 3, []fault{edit(3, func(v *View) { v.Last.Leader = 3 }), history("leader:cp-3")},
+			Split, 2, 0, 3, MemberIsolated, "cp-3 follows leader 3 at term 7"},
 		{"a missing client certificate is not SSH being down", 3, []fault{edit(3, func(v *View) {
 			v.Via = "cp-1"
 			v.Attempts = []Attempt{{Via: "cp-3", Outcome: NoCertificate, Err: "cp-3: etcd client certificate: file does not exist"}}

@@ -27,6 +27,10 @@ func (a *assessment) judge(m Member, l Listed, v *View) (MemberState, string) {
 		a.split = append(a.split, fmt.Sprintf("%s serves cluster %s, the cluster is %s", m.Name, s.ClusterID, a.v.ClusterID))
 		return MemberForeign, fmt.Sprintf("serves another cluster, %s", s.ClusterID)
 	}
+	if a.leadsAlone(v) {
+		a.split = append(a.split, m.Name+" serves a cluster of its own")
+		return MemberForeign, "serves a cluster of its own, under this cluster's ID"
+	}
 	if s.MemberID != l.ID && l.ID != 0 {
 		why := fmt.Sprintf("answers as member %s, the list says %s", s.MemberID, l.ID)
 		a.disagree("id:"+m.Name, m.Name+" "+why)

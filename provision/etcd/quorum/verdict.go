@@ -84,6 +84,8 @@ type Member struct {
 	Why          string        `json:"why,omitempty"`
 	// Inputs is the raw data behind the row; nil unless requested and probed.
 	Inputs *View `json:"inputs,omitempty"`
+
+	servesOther bool // its etcd answers clients for another cluster
 }
 
 // LargestDatabase is the size of the largest database among the members that answered, in bytes.

@@ -28,7 +28,8 @@ func TestDeadWebhooks(t *testing.T) {
 		endpoint *discoveryv1.EndpointConditions
 		want     string // the end of its sentence, and what to run
 	}{
-		"no Service":                   {want: "does not exist; kubectl delete mutatingwebhookconfiguration policy"},
+		"no Service": {want: "does not exist; kubectl get mutatingwebhookconfiguration policy -o yaml >>mutatingwebhookconfiguration-policy.yaml && " +
+			"kubectl delete mutatingwebhookconfiguration policy"},
 		"no endpoints":                 {service: onPort(443), want: "has no ready pod; kubectl -n shop describe service hook"},
 		"an endpoint that is unready":  {service: onPort(443), endpoint: &discoveryv1.EndpointConditions{Ready: new(false)}, want: "has no ready pod; kubectl -n shop describe service hook"},
 		"another port":                 {service: onPort(80), endpoint: &discoveryv1.EndpointConditions{}, want: "has no port 443; kubectl -n shop describe service hook"},
@@ -107,7 +108,8 @@ func TestUnavailableAPIs(t *testing.T) {
 	set("v1.fine.example.com", service, "True", "Passed")
 	set("v1.gone.example.com", service, "False", "ServiceNotFound")
 	down, err := UnavailableAPIs(t.Context(), &kube.Client{Interface: api.Clientset()})
-	if err != nil || len(down) != 1 || down[0].Fix() != "kubectl delete apiservice v1.gone.example.com" || !strings.Contains(down[0].String(), "shop/api") {
+	if err != nil || len(down) != 1 || !strings.HasSuffix(down[0].Fix(), ".yaml && kubectl delete apiservice v1.gone.example.com") ||
+		!strings.Contains(down[0].String(), "shop/api") {
 		t.Errorf("%v, %v", down, err)
 	}
 }

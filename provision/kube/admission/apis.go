@@ -5,6 +5,9 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
+	"maps"
+	"slices"
+	"strings"
 
 	admissionv1 "k8s.io/api/admissionregistration/v1"
 	"k8s.io/apimachinery/pkg/api/meta"
@@ -36,7 +39,7 @@ func (a API) Fix() string {
 // Advice returns the command of Fix, and whether it removes a leftover. Otherwise it only shows more.
 func (a API) Advice() (_ advice.Command, removes bool) {
 	if a.orphaned {
-		return advice.New("kubectl delete apiservice %s", a.Name), true
+		return removal("apiservice", a.Name), true
 	}
 	return advice.New("kubectl describe apiservice %s", a.Name), false
 }
@@ -55,6 +58,20 @@ type apiService struct {
 
 // UnavailableAPIs returns the aggregated APIs that the API server reports as unavailable.
 func UnavailableAPIs(ctx context.Context, client *kube.Client) ([]API, error) {
+	apis, err := ListAPIs(ctx, client)
+	return apis.Unavailable, err
+}
+
+// APIs are the versions of API groups for which an API server may call another server.
+type APIs struct {
+	Unavailable []API
+	// These are names of APIServices. Aggregated are the available ones, and Converted belong to
+	// custom resources that are served in several versions.
+	Aggregated, Converted []string
+}
+
+// ListAPIs takes one request.
+func ListAPIs(ctx context.Context, client *kube.Client) (apis APIs, _ error) {
 	var list struct {
 		Items []apiService `json:"items"`
 	}
@@ -64,18 +81,32 @@ func UnavailableAPIs(ctx context.Context, client *kube.Client) ([]API, error) {
 		err = json.Unmarshal(data, &list)
 	}
 	if err != nil {
-		return nil, fmt.Errorf("listing aggregated APIs: %w", err)
+		return apis, fmt.Errorf("listing aggregated APIs: %w", err)
 	}
-	var down []API
+	custom := map[string][]string{} // by group
 	for _, s := range list.Items {
-		available := meta.FindStatusCondition(s.Status.Conditions, "Available")
-		if s.Spec.Service == nil || available == nil || available.Status == metav1.ConditionTrue {
-			continue
+		name := s.Metadata.Name
+		switch available := meta.FindStatusCondition(s.Status.Conditions, "Available"); {
+		case s.Spec.Service == nil && s.Metadata.Labels[managedLabel] == "true":
+			_, group, _ := strings.Cut(name, ".")
+			custom[group] = append(custom[group], name)
+		case s.Spec.Service == nil || available == nil:
+		case available.Status == metav1.ConditionTrue:
+			apis.Aggregated = append(apis.Aggregated, name)
+		default:
+			apis.Unavailable = append(apis.Unavailable, API{
+				Name: name, Service: s.Spec.Service.Namespace + "/" + s.Spec.Service.Name,
+				Why: cmp.Or(available.Message, available.Reason), orphaned: available.Reason == "ServiceNotFound",
+			})
 		}
-		down = append(down, API{
-			Name: s.Metadata.Name, Service: s.Spec.Service.Namespace + "/" + s.Spec.Service.Name,
-			Why: cmp.Or(available.Message, available.Reason), orphaned: available.Reason == "ServiceNotFound",
-		})
 	}
-	return down, nil
+	for _, group := range slices.Sorted(maps.Keys(custom)) {
+		if len(custom[group]) > 1 {
+			apis.Converted = append(apis.Converted, custom[group]...)
+		}
+	}
+	return apis, nil
 }
+
+// managedLabel is "true" for the groups of custom resources, and "onstart" for the API server's own.
+const managedLabel = "kube-aggregator.kubernetes.io/automanaged"

@@ -20,8 +20,8 @@ import (
 	"github.com/ha-install/ha-install/provision/kube"
 )
 
-// Webhook is a webhook that fails closed. While it is dead, the API server rejects every request
-// that it intercepts.
+// Webhook is an admission webhook. While one that fails closed is dead, the API server rejects every
+// request that it intercepts.
 type Webhook struct {
 	Kind          string `json:"kind"` // ValidatingWebhookConfiguration or MutatingWebhookConfiguration
 	Configuration string `json:"configuration"`
@@ -34,6 +34,9 @@ type Webhook struct {
 	namespaces, objects *metav1.LabelSelector
 	conditional         bool // it has match conditions
 	serving             []discoveryv1.Endpoint
+	open                bool
+	url, clusterIP      string
+	caBundle            []byte
 }
 
 func (w Webhook) String() string {
@@ -50,7 +53,7 @@ func (w Webhook) Fix() string {
 // Advice returns the command of Fix, and whether it removes a leftover. Otherwise it only shows more.
 func (w Webhook) Advice() (_ advice.Command, removes bool) {
 	if w.Why == missing {
-		return advice.New("kubectl delete %s %s", strings.ToLower(w.Kind), w.Configuration), true
+		return w.Removal(), true
 	}
 	return advice.New("kubectl -n %s describe service %s", w.service.Namespace, w.service.Name), false
 }
@@ -92,13 +95,28 @@ func DeadWebhooks(ctx context.Context, client *kube.Client) ([]Webhook, error) {
 // Webhooks returns the webhooks that fail closed. It omits those that are called by URL: only the
 // API server knows whether it reaches them.
 func Webhooks(ctx context.Context, client *kube.Client) ([]Webhook, error) {
-	hooks, err := failingClosed(ctx, client)
+	hooks, err := configured(ctx, client)
 	if err != nil {
 		return nil, err
 	}
+	return withServices(ctx, client, slices.DeleteFunc(hooks, func(w Webhook) bool { return w.open || w.ByURL() }))
+}
+
+// AllWebhooks also returns those that fail open, or are called by URL.
+func AllWebhooks(ctx context.Context, client *kube.Client) ([]Webhook, error) {
+	hooks, err := configured(ctx, client)
+	if err != nil {
+		return nil, err
+	}
+	return withServices(ctx, client, hooks)
+}
+
+func withServices(ctx context.Context, client *kube.Client, hooks []Webhook) ([]Webhook, error) {
 	byService := map[string][]*Webhook{}
-	for i := range hooks {
-		byService[hooks[i].Service] = append(byService[hooks[i].Service], &hooks[i])
+	for i, w := range hooks {
+		if !w.ByURL() {
+			byService[w.Service] = append(byService[w.Service], &hooks[i])
+		}
 	}
 	var group errgroup.Group
 	group.SetLimit(servicesAtOnce)
@@ -108,6 +126,9 @@ func Webhooks(ctx context.Context, client *kube.Client) ([]Webhook, error) {
 			for _, w := range served {
 				w.serving = serving(endpoints)
 				w.Why = w.whyDead(service)
+				if service != nil {
+					w.clusterIP = service.Spec.ClusterIP
+				}
 			}
 			return err
 		})
@@ -118,16 +139,21 @@ func Webhooks(ctx context.Context, client *kube.Client) ([]Webhook, error) {
 	return hooks, nil
 }
 
-// failingClosed lists the webhooks that fail closed, intercept something, and have a Service.
-func failingClosed(ctx context.Context, client *kube.Client) ([]Webhook, error) {
+// configured lists the webhooks that intercept something.
+func configured(ctx context.Context, client *kube.Client) ([]Webhook, error) {
 	mutating, validating, err := listBoth(ctx, client)
 	if err != nil {
 		return nil, err
 	}
 	var hooks []Webhook
-	add := func(w Webhook, policy *admissionv1.FailurePolicyType, service *admissionv1.ServiceReference) {
-		if service != nil && len(w.rules) > 0 && (policy == nil || *policy == admissionv1.Fail) {
-			w.service, w.Service = *service, service.Namespace+"/"+service.Name
+	add := func(w Webhook, policy *admissionv1.FailurePolicyType, at admissionv1.WebhookClientConfig) {
+		w.open, w.caBundle = policy != nil && *policy == admissionv1.Ignore, at.CABundle
+		if at.Service != nil {
+			w.service, w.Service = *at.Service, at.Service.Namespace+"/"+at.Service.Name
+		} else if at.URL != nil {
+			w.url = *at.URL
+		}
+		if len(w.rules) > 0 {
 			hooks = append(hooks, w)
 		}
 	}
@@ -136,7 +162,7 @@ func failingClosed(ctx context.Context, client *kube.Client) ([]Webhook, error) 
 			add(Webhook{
 				Kind: "MutatingWebhookConfiguration", Configuration: c.Name, Name: w.Name,
 				rules: w.Rules, namespaces: w.NamespaceSelector, objects: w.ObjectSelector, conditional: len(w.MatchConditions) > 0,
-			}, w.FailurePolicy, w.ClientConfig.Service)
+			}, w.FailurePolicy, w.ClientConfig)
 		}
 	}
 	for _, c := range validating.Items {
@@ -144,7 +170,7 @@ func failingClosed(ctx context.Context, client *kube.Client) ([]Webhook, error) 
 			add(Webhook{
 				Kind: "ValidatingWebhookConfiguration", Configuration: c.Name, Name: w.Name,
 				rules: w.Rules, namespaces: w.NamespaceSelector, objects: w.ObjectSelector, conditional: len(w.MatchConditions) > 0,
-			}, w.FailurePolicy, w.ClientConfig.Service)
+			}, w.FailurePolicy, w.ClientConfig)
 		}
 	}
 	return hooks, nil

@@ -80,7 +80,15 @@ const slack = 2 * time.Second
 
 // UnreadFiles returns the audit and admission files that changed after the API server started.
 // It reads them only then. A date in the future says nothing, and no restart would overtake it.
-func (m Master) UnreadFiles() (paths []string) {
+func (m Master) UnreadFiles() []string {
+	keys := m.APIServerFlags()[EncryptionFlag] // only a rotation may restart it for those
+	return slices.DeleteFunc(m.changedFiles(), func(file string) bool { return file == keys })
+}
+
+// ChangedSinceStart reports whether the running API server is older than one of the files that it has read.
+func (m Master) ChangedSinceStart(file string) bool { return slices.Contains(m.changedFiles(), file) }
+
+func (m Master) changedFiles() (paths []string) {
 	for _, file := range slices.Sorted(maps.Keys(m.written)) {
 		at := m.written[file]
 		unread := func(p process) bool {

@@ -36,7 +36,7 @@ for process in /proc/[0-9]*; do
 	# shellcheck disable=SC2086 # the fields of stat are the arguments
 	echo "process $(started ${stat##*) }) ${container:--} $(base64 -w 0 "$process/cmdline" 2>/dev/null)"
 	[ "$name" = kube-apiserver ] || continue
-	sed -z -n -E 's/^--(audit-policy-file|audit-webhook-config-file|admission-control-config-file)=//p' "$process/cmdline" 2>/dev/null |
+	sed -z -n -E 's/^--(audit-policy-file|audit-webhook-config-file|admission-control-config-file|encryption-provider-config)=//p' "$process/cmdline" 2>/dev/null |
 		xargs -0 -r stat -L -c 'written %Y %n' -- 2>/dev/null
 done
 exit 0

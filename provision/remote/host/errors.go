@@ -147,6 +147,13 @@ func (e *AuthError) Error() string {
 
 func (e *AuthError) Unwrap() error { return e.Err }
 
+// SettingsError means that this machine's settings for SSH cannot be used, so no connection was tried.
+type SettingsError struct{ Err error }
+
+func (e *SettingsError) Error() string { return e.Err.Error() }
+
+func (e *SettingsError) Unwrap() error { return e.Err }
+
 // UnreachableError means that the SSH connection could not be established.
 type UnreachableError struct {
 	Host    string

@@ -14,7 +14,7 @@ import (
 func SSH(ctx context.Context, c *inventory.Cluster, h inventory.Host, baseDir string) (host.Host, error) {
 	config, err := sshconn.ConfigFor(ctx, c, h, baseDir)
 	if err != nil {
-		return nil, err
+		return nil, &host.SettingsError{Err: err}
 	}
 	return sshhost.Dial(ctx, config)
 }

@@ -9,6 +9,7 @@ import (
 
 	"github.com/ha-install/ha-install/inventory"
 	"github.com/ha-install/ha-install/provision/base/phase"
+	"github.com/ha-install/ha-install/provision/check/comeback"
 	"github.com/ha-install/ha-install/provision/check/endpoint"
 	"github.com/ha-install/ha-install/provision/check/gate"
 	"github.com/ha-install/ha-install/provision/etcd"
@@ -23,7 +24,7 @@ import (
 // Turn takes a master out of service, changes it, and puts it back, without a failed write. Every
 // workflow that restarts or blocks a master does so through a Turn, in the order that Order gives:
 //
-//  1. Check that the others can do without it, and that no stray manifest would replace its own.
+//  1. Check that the others can do without it, that it would start again, and that no stray manifest would replace its own.
 //  2. Move etcd's leadership away, and drain it on every balancer.
 //  3. Pass the quorum gate, and make the change.
 //  4. Prove quorum, healthy components, and that they run as their manifests say.
@@ -175,6 +176,9 @@ func (t *activeTurn) needs() []phase.Check {
 	if t.isMaster() && t.restarts() {
 		checks = append(checks, NoStrayManifests(t.s))
 	}
+	if t.isMaster() && !t.NoClients && !t.NoSpace && !t.Rescue { // a long defragmentation restarts the API server too
+		checks = append(checks, comeback.Check(t.s, t.Host))
+	}
 	if t.isMaster() && !t.NoClients && !t.Rescue { // a rescue decides in do
 		checks = append(checks, t.othersHealthy())
 	}
@@ -270,7 +274,9 @@ func (t *activeTurn) takeOut(ctx context.Context) (graceful bool, err error) {
 	if graceful && t.Rescue {
 		needs, cancel := context.WithTimeout(ctx, phase.DefaultGateTimeout)
 		defer cancel()
-		err = t.othersHealthy().Run(needs)
+		if err = comeback.Check(t.s, t.Host).Run(needs); err == nil {
+			err = t.othersHealthy().Run(needs)
+		}
 	}
 	if err == nil && t.Prepare != nil {
 		err = t.Prepare(ctx)

@@ -16,6 +16,7 @@ import (
 	"github.com/ha-install/ha-install/provision/base/failure"
 	"github.com/ha-install/ha-install/provision/base/parallel"
 	"github.com/ha-install/ha-install/provision/base/phase"
+	"github.com/ha-install/ha-install/provision/check/agreement"
 	"github.com/ha-install/ha-install/provision/kube/pki"
 	"github.com/ha-install/ha-install/provision/machine/hostfiles"
 	"github.com/ha-install/ha-install/provision/machine/keyring"
@@ -85,6 +86,11 @@ func EnsureSecrets(k *Kit) phase.Phase {
 		Local: true,
 		Done: func(ctx context.Context) (bool, error) {
 			found, err := findSecrets(ctx, k)
+			if err != nil && k.Established && k.BackupSecrets == nil {
+				if odd := agreement.Refusal(ctx, k.Session); odd != nil { // it names the file and the master
+					err = odd
+				}
+			}
 			if k.Secrets = found; found != nil {
 				tellTrustedIssuers(ctx, found.CA)
 			}

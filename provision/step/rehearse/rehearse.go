@@ -15,6 +15,7 @@ import (
 
 	"github.com/ha-install/ha-install/provision/base/parallel"
 	"github.com/ha-install/ha-install/provision/base/phase"
+	"github.com/ha-install/ha-install/provision/check/comeback"
 	"github.com/ha-install/ha-install/provision/etcd"
 	"github.com/ha-install/ha-install/provision/kube"
 	"github.com/ha-install/ha-install/provision/run/session"
@@ -38,6 +39,8 @@ type Work struct {
 	Daemons []types.NamespacedName
 	// ConfigMaps means that the run writes ConfigMaps of kube-system.
 	ConfigMaps bool
+	// Restarts means that the run restarts API servers.
+	Restarts bool
 	// Checks are the verb's own. They run beside the others, and their errors are reported with them.
 	Checks []phase.Check
 }
@@ -146,6 +149,9 @@ type question struct {
 }
 
 func ask(ctx context.Context, s *session.Session, w Work, tried *trialCount) findings {
+	if w.Restarts {
+		w.Checks = append(slices.Clone(w.Checks), comeback.CheckAll(s))
+	}
 	limit := warnWithin
 	if w.needsAPI() || len(w.Checks) > 0 {
 		limit = answerWithin

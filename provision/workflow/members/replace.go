@@ -125,7 +125,11 @@ func (r *replacement) probeLost(ctx context.Context) error {
 		if now := r.remaining.Etcd.Probe(ctx, etcd.Options{ReadOnly: true}); ctx.Err() == nil || v.State == "" {
 			v = now
 		}
-		if !v.State.HasQuorum() {
+		outvoted := false
+		if v.State == quorum.Split || v.State == quorum.Unknown {
+			v, outvoted = r.findForeign(ctx, v)
+		}
+		if !v.State.HasQuorum() && !outvoted {
 			return errors.New("no quorum")
 		}
 		return nil
@@ -169,7 +173,7 @@ func (r *replacement) findUncleaned(v quorum.Verdict) {
 
 // requireLost rejects a replacement under the same name if that master has lost nothing.
 func (r *replacement) requireLost(ctx context.Context, l *lostHost) error {
-	if !l.sameName {
+	if !l.sameName || l.foreign {
 		return nil
 	}
 	seen, err := r.target.On(l.Name).Stat(ctx, layout.EtcdMemberDir)
@@ -204,7 +208,7 @@ func (r *replacement) requireLost(ctx context.Context, l *lostHost) error {
 
 // removalStages returns the stages that run before any replacement joins.
 func (r *replacement) removalStages() []phase.Stage {
-	var dead, back, sick []*lostHost
+	var dead, back, sick, foreign []*lostHost
 	for _, l := range r.lost {
 		switch {
 		case l.unproven:
@@ -217,6 +221,9 @@ func (r *replacement) removalStages() []phase.Stage {
 		if l.etcdDown {
 			sick = append(sick, l)
 		}
+		if l.foreign {
+			foreign = append(foreign, l)
+		}
 	}
 	ready := node.Preflight(r.target, preflight.Options{Balancers: true, Replaced: inventory.HostNames(r.Lost)})
 	if len(r.With) == 0 {
@@ -224,6 +231,7 @@ func (r *replacement) removalStages() []phase.Stage {
 	}
 	proofs := phase.List{phase.InParallel(sick, r.confirmEtcdDown)}.StepWhen(len(dead) > 0, r.confirmDead(dead))
 	return phase.List{}.
+		AppendNonEmpty(phase.InParallel(foreign, r.stopForeign)).
 		Step(rehearse.Phase(r.remaining.Session, rehearse.Work{})). // a repair: it only warns
 		Step(ready).
 		Append(phase.Together(proofs...)). // each takes two minutes

@@ -90,6 +90,7 @@ type lostHost struct {
 	sameName bool           // it is replaced under its own name
 	fenced   bool           // and it has no old cluster state
 	unproven bool           // it is bare, and its member is at an address that may be another machine's
+	foreign  bool           // its etcd serves a cluster of its own
 	etcdDown bool           // or it has a data directory but no running etcd
 }
 

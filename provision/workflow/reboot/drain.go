@@ -69,6 +69,7 @@ func (r *rollingReboot) workAhead(ctx context.Context) rehearse.Work {
 	}
 	w := rehearse.Work{MayLeaveOut: true, Drainer: r.drainer, Checks: []phase.Check{r.canComeBack()}}
 	if slices.ContainsFunc(waiting, isMaster) {
+		w.Restarts = true
 		w.Checks = append(w.Checks, controlplane.NoStrayManifests(r.Session))
 	}
 	// Each turn ends with a check of all nodes. So only the first host can be repaired by its reboot.

@@ -8,6 +8,7 @@ import (
 	"sync"
 
 	"github.com/ha-install/ha-install/inventory"
+	"github.com/ha-install/ha-install/provision/base/advice"
 	"github.com/ha-install/ha-install/provision/base/failure"
 	"github.com/ha-install/ha-install/provision/base/phase"
 	"github.com/ha-install/ha-install/provision/etcd"
@@ -102,6 +103,12 @@ func (rc *recovery) assess(ctx context.Context) (err error) {
 	}
 	if rc.note = rc.lastNote(); rc.note != nil && rc.note.NewHosts && !rc.note.Done {
 		return state.UnfinishedRestoreError(*rc.note, "its hosts")
+	}
+	if foreign := rc.verdict.Outvoted(); len(foreign) > 0 && rc.note == nil {
+		return &failure.ConflictError{
+			What: strings.Join(foreign, ", ") + " serves an etcd cluster of its own",
+			Why:  "the other masters have quorum, so there is nothing to recover", Run: advice.Replace(foreign...).String(),
+		}
 	}
 	reads.Go(func() { rc.full = rc.isFull(ctx) })
 	reads.Go(func() { rc.findSick(ctx) })

@@ -37,7 +37,7 @@ func (r *renewal) stages() []phase.Stage {
 	var stages []phase.Stage
 	if len(due) > 0 && len(expired) == 0 && r.filesOnly == nil { // nothing may hold up a repair
 		programs := phase.Check{Name: "the programs", Run: func(ctx context.Context) error { return spare.RequirePrograms(ctx, r.Session, due) }}
-		work := rehearse.Work{Checks: []phase.Check{controlplane.NoStrayManifests(r.Session), programs}}
+		work := rehearse.Work{Restarts: true, Checks: []phase.Check{controlplane.NoStrayManifests(r.Session), programs}}
 		stages = append(stages, phase.One(rehearse.Phase(r.Session, work)))
 	}
 	stages = append(stages, phase.One(node.EnsureSecrets(r.Kit)), phase.InParallel(due, r.backUpFiles))

@@ -69,7 +69,7 @@ func requireRestartable(ctx context.Context, k *node.Kit, nodes []inventory.Host
 
 func (r *rotation) begin() []phase.Stage {
 	return phase.List{}.
-		Step(rehearse.Phase(r.Session, rehearse.Work{Ready: r.mustBeReady, ConfigMaps: true, Daemons: r.ownDaemons()})).
+		Step(rehearse.Phase(r.Session, rehearse.Work{Ready: r.mustBeReady, Restarts: true, ConfigMaps: true, Daemons: r.ownDaemons()})).
 		Append(phase.InSequence(r.Cluster.ControlPlanes(), r.record)).
 		Append(phase.InParallel(r.Cluster.ControlPlanes(), r.keepOldFiles)).
 		Append(r.restarts...).
@@ -105,7 +105,7 @@ func (r *rotation) finishWork() rehearse.Work {
 	if r.resumesFinish {
 		return rehearse.Work{}
 	}
-	return rehearse.Work{Ready: r.mustBeReady, ConfigMaps: true}
+	return rehearse.Work{Ready: r.mustBeReady, Restarts: true, ConfigMaps: true}
 }
 
 // workersAtOnce bounds how many kubelets restart together. Their pods keep running.

@@ -43,7 +43,7 @@ func beginEncryptionKey(_ context.Context, r *keyRotation) ([]phase.Stage, error
 	secrets, err := r.storedSecrets()
 	var work rehearse.Work
 	if r.settled() { // an interrupted run must first bring its master back
-		work.Checks = []phase.Check{secrets.writable()}
+		work = rehearse.Work{Restarts: true, Checks: []phase.Check{secrets.writable()}}
 	}
 	return slices.Concat([]phase.Stage{phase.One(rehearse.Phase(r.Session, work))}, r.restarts, []phase.Stage{
 		phase.One(secrets.rewrite(r.restartsDue)),
@@ -65,7 +65,7 @@ func finishEncryptionKey(ctx context.Context, r *keyRotation) ([]phase.Stage, er
 	}
 	retired, err := r.retiredKeys(ctx)
 	return slices.Concat([]phase.Stage{
-		phase.One(rehearse.Phase(r.Session, rehearse.Work{})),
+		phase.One(rehearse.Phase(r.Session, rehearse.Work{Restarts: true})),
 		phase.One(secrets.rewrite(false)), // a restore may have brought older ones back
 		phase.InParallel(r.Cluster.ControlPlanes(), func(ih inventory.Host) phase.Phase { return r.keepRetired(ih, retired) }),
 	}, r.restarts, []phase.Stage{

@@ -51,7 +51,7 @@ func beginServiceAccountKey(ctx context.Context, r *keyRotation) ([]phase.Stage,
 	if err := r.RequireTunnels(ctx, r.Cluster.Workers()); err != nil {
 		return nil, err
 	}
-	var work rehearse.Work
+	work := rehearse.Work{Restarts: true}
 	if r.settled() { // an interrupted run must first bring its master back
 		work.Ready = inventory.HostNames(r.Cluster.Workers())
 	}
@@ -70,7 +70,7 @@ func beginServiceAccountKey(ctx context.Context, r *keyRotation) ([]phase.Stage,
 
 func finishServiceAccountKey(ctx context.Context, r *keyRotation) ([]phase.Stage, error) {
 	return slices.Concat([]phase.Stage{
-		phase.One(rehearse.Phase(r.Session, rehearse.Work{})),
+		phase.One(rehearse.Phase(r.Session, rehearse.Work{Restarts: true})),
 		phase.One(r.awaitRereading()),
 	}, r.restarts, []phase.Stage{
 		phase.One(controlplane.Verify(r.Kit)),

@@ -28,7 +28,7 @@ func (u *clusterUpgrade) workAhead(ctx context.Context) (w rehearse.Work, err er
 	if u.Step == Back { // a repair, which nothing may block
 		return w, nil
 	}
-	w = rehearse.Work{MayLeaveOut: u.rollout == nil, Drainer: u.drainer, Checks: []phase.Check{
+	w = rehearse.Work{Restarts: true, MayLeaveOut: u.rollout == nil, Drainer: u.drainer, Checks: []phase.Check{
 		u.noneStranded(), u.runtimesFit(), u.storedVersionsStay(), controlplane.NoStrayManifests(u.Session),
 	}}
 	if u.rollout != nil { // the others are about a new version

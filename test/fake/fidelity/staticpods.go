@@ -34,6 +34,7 @@ func staticPods() Claim {
 		}
 		slices.Sort(all)
 		return strings.Join(all, " ") + "; " + end
-	}, "admission.yaml audit-policy.yaml etcd.yaml etcd<etcd kube-apiserver.yaml kube-apiserver<kube-apiserver kube-controller-manager.yaml " +
+	}, "admission.yaml audit-policy.yaml encryption.yaml etcd.yaml etcd<etcd " +
+		"kube-apiserver.yaml kube-apiserver<kube-apiserver kube-controller-manager.yaml " +
 		"kube-controller-manager<kube-controller-manager kube-scheduler.yaml kube-scheduler<kube-scheduler; done"}
 }

@@ -400,7 +400,7 @@ func (s *etcdServer) MoveLeader(ctx context.Context, q *pb.MoveLeaderRequest) (r
 
 func (s *etcdServer) Range(ctx context.Context, q *pb.RangeRequest) (r *pb.RangeResponse, err error) {
 	err = s.with(ctx, "read", false, !q.Serializable, func(head *pb.ResponseHeader, _ *member) error {
-		r = &pb.RangeResponse{Header: head, Kvs: s.h.secretsBetween(q.Key, q.RangeEnd)}
+		r = &pb.RangeResponse{Header: head, Kvs: s.h.secretsBetween(ctx, q.Key, q.RangeEnd)}
 		return nil
 	})
 	return r, err

@@ -67,15 +67,18 @@ func (w *World) secretVersions() map[string]string {
 	return all
 }
 
-// secretsBetween returns the Secrets in a range of etcd's keys, with the beginnings of their values.
-func (h *Host) secretsBetween(from, to []byte) (all []*mvccpb.KeyValue) {
-	if len(to) == 0 {
+// secretsBetween returns the Secrets in a range of etcd's keys, with their values.
+func (h *Host) secretsBetween(ctx context.Context, from, to []byte) (all []*mvccpb.KeyValue) {
+	if len(to) == 0 && !bytes.Contains(from, []byte("/secrets/")) { // a probe
 		return nil
+	}
+	if len(to) == 0 {
+		to = append(slices.Clone(from), 0)
 	}
 	for _, name := range h.w.API.Names("secrets") {
 		key := []byte(cmp.Or(h.flagOf("kube-apiserver", "--etcd-prefix="), "/registry") + "/secrets/" + name)
 		if bytes.Compare(from, key) <= 0 && bytes.Compare(key, to) < 0 {
-			all = append(all, &mvccpb.KeyValue{Key: key, Value: []byte("k8s:enc:secretbox:v1:" + h.w.EncryptedWith(name) + ":…")})
+			all = append(all, &mvccpb.KeyValue{Key: key, Value: h.w.sealed(ctx, name)})
 		}
 	}
 	return all
@@ -87,14 +90,14 @@ func (s *etcdServer) Txn(ctx context.Context, q *pb.TxnRequest) (r *pb.TxnRespon
 		r = &pb.TxnResponse{Header: head, Succeeded: true}
 		for _, c := range q.Compare {
 			want := map[pb.Compare_CompareResult]int{pb.Compare_GREATER: 1, pb.Compare_LESS: -1}[c.Result]
-			found := s.h.secretsBetween(c.Key, c.RangeEnd)
+			found := s.h.secretsBetween(ctx, c.Key, c.RangeEnd)
 			if len(found) == 0 || slices.ContainsFunc(found, func(kv *mvccpb.KeyValue) bool { return bytes.Compare(kv.Value, c.GetValue()) != want }) {
 				r.Succeeded = false
 			}
 		}
 		for _, op := range q.Failure {
 			if get := op.GetRequestRange(); !r.Succeeded {
-				count := &pb.RangeResponse{Count: int64(len(s.h.secretsBetween(get.GetKey(), get.GetRangeEnd())))}
+				count := &pb.RangeResponse{Count: int64(len(s.h.secretsBetween(ctx, get.GetKey(), get.GetRangeEnd())))}
 				r.Responses = append(r.Responses, &pb.ResponseOp{Response: &pb.ResponseOp_ResponseRange{ResponseRange: count}})
 			}
 		}

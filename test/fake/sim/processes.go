@@ -76,7 +76,7 @@ func (h *Host) StaticPods(args []string) ([]byte, error) {
 		for _, arg := range command {
 			name, file, _ := strings.Cut(arg, "=")
 			f, there := h.Files[file]
-			if !there || !slices.Contains([]string{"--audit-policy-file", "--audit-webhook-config-file", "--admission-control-config-file"}, name) {
+			if !there || !slices.Contains([]string{"--audit-policy-file", "--audit-webhook-config-file", "--admission-control-config-file", "--encryption-provider-config"}, name) {
 				continue
 			}
 			written := began - 100

@@ -39,6 +39,9 @@ func (h *Host) service(port string) *bufconn.Listener {
 		if h.serving() != nil {
 			return h.server("etcd", h.newEtcd)
 		}
+		if h.servesAlone() {
+			return h.server("etcd-alone", h.newAloneEtcd)
+		}
 	case "2380":
 		if h.serving() != nil {
 			return h.server("etcd-peer", func(p *bufconn.Listener) {
@@ -153,6 +156,9 @@ func (h *Host) answer(w http.ResponseWriter, r *http.Request) error {
 		}
 		if name, node := strings.CutPrefix(r.URL.Path, "/api/v1/nodes/"); node && r.Method == http.MethodDelete {
 			h.w.inspectDeletion(name)
+		}
+		if h.servePaths(w, r) {
+			return nil
 		}
 		h.serveAPI(w, r)
 		h.w.replaceDeleted(r)

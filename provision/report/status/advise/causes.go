@@ -36,8 +36,16 @@ func (c *diagnosis) causes() []facts.Cause {
 	if len(c.verdict.Problems) == 0 && c.st.Quorum.State == quorum.Pass {
 		return []facts.Cause{}
 	}
+	own := c.ownSettingsCauses()
+	tried := func(h facts.Host) bool { return h.Role == inventory.RoleControlPlane && h.BadSSHSettings == "" }
+	if len(own) > 0 && !slices.ContainsFunc(c.st.Hosts, tried) { // nothing is known of the cluster
+		return own
+	}
 	all := slices.Concat(
+		own,
 		c.accessCauses(),
+		c.storageCauses(),
+		c.oddFileCauses(),
 		c.masterCauses(),
 		c.hostCauses(inventory.RoleLoadBalancer),
 		c.staleBalancerCauses(),
@@ -63,7 +71,8 @@ func (c *diagnosis) causes() []facts.Cause {
 	if len(sure)+len(vague) == 0 && c.st.Quorum.State == quorum.NoQuorum { // every member runs, and yet no majority forms
 		sure = []facts.Cause{c.splitCause()}
 	}
-	return slices.Concat([]facts.Cause{}, c.inventoryCauses(), sure, c.cordonCauses(), c.extensionCauses(), vague,
+	return slices.Concat([]facts.Cause{}, c.inventoryCauses(), sure, c.cordonCauses(), c.oddProcessCauses(),
+		c.extensionCauses(), c.callCauses(), vague, c.stallCauses(),
 		c.uncheckedCauses(), c.backupCauses(), c.policyCauses())
 }
 
@@ -278,6 +287,9 @@ func (c *diagnosis) splitCause() facts.Cause {
 	if rebuilt && missed {
 		return cause.FixedBy(facts.Recover).Noting("Control plane nodes have come back with their data from before a recovery. recover cleans and joins them.")
 	}
+	if foreign := c.foreignMasters(); len(foreign) > 0 {
+		return foreignCause(foreign)
+	}
 	if behind := c.st.Found.MissedRotation; len(behind) > 0 && c.st.Quorum.State == quorum.NoQuorum {
 		return cause.FixedBy(facts.Recover).Noting("The cluster has replaced the CAs of " + strings.Join(behind, ", ") + ". recover goes on without them.")
 	}
@@ -407,7 +419,7 @@ func (c *diagnosis) backendCauses(h facts.Host) []facts.Cause {
 
 // uncheckedCauses blames the time limit, if a host that answers has left a check unanswered.
 func (c *diagnosis) uncheckedCauses() []facts.Cause {
-	late := errors.Is(c.st.Extensions.Err, context.DeadlineExceeded) || errors.Is(c.st.DecayErr, context.DeadlineExceeded)
+	late := errors.Is(errors.Join(c.st.Extensions.Err, c.st.DecayErr, c.st.Paths.Err), context.DeadlineExceeded)
 	for _, h := range c.st.Hosts {
 		late = late || h.SSH == facts.OK && h.Late
 		m, _ := c.st.Member(h.Name)

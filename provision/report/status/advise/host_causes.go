@@ -42,6 +42,9 @@ func (d hostDiagnosis) cause(kind, text string) facts.Cause {
 
 // causes returns what is certain. Only if nothing is, it returns the first thing that fails.
 func (d hostDiagnosis) causes() []facts.Cause {
+	if d.h.BadSSHSettings != "" || slices.Contains(d.foreignMasters(), d.h.Name) { // the cause is not the host's alone
+		return nil
+	}
 	if d.h.SSH != facts.OK {
 		return []facts.Cause{d.unreachable()}
 	}

@@ -50,6 +50,7 @@ type Details struct {
 	Cordons        Cordons
 	Found          gatekeeper.Found
 	Extensions     Extensions
+	Paths          Paths
 	Plugin         *Cause // what is wrong with the agents of the pod network
 	LacksKubeProxy bool
 	Unenforced     *Cause // set if the cluster has NetworkPolicies without effect
@@ -120,6 +121,7 @@ func (st *Cluster) IsMaster(name string) bool {
 // Extensions are the webhooks and aggregated APIs that do not answer.
 type Extensions struct {
 	Webhooks []admission.Webhook
+	Skipped  []admission.Webhook // they fail open
 	APIs     []admission.API
 	Err      error
 }

@@ -12,6 +12,8 @@ import (
 	"github.com/ha-install/ha-install/provision/backup/restorable"
 	"github.com/ha-install/ha-install/provision/backup/schedule"
 	"github.com/ha-install/ha-install/provision/base/units"
+	"github.com/ha-install/ha-install/provision/check/agreement"
+	"github.com/ha-install/ha-install/provision/check/comeback"
 	"github.com/ha-install/ha-install/provision/check/drift"
 	"github.com/ha-install/ha-install/provision/check/preflight"
 	"github.com/ha-install/ha-install/provision/machine/certs"
@@ -82,6 +84,13 @@ type HostDetails struct {
 	Address string // internal
 	Held    *host.BusyError
 	Files   gatekeeper.Host
+
+	// BadSSHSettings says why this machine has not even tried to reach the host at SSHAddress.
+	BadSSHSettings, SSHAddress string
+
+	SharedFiles agreement.Values  // of a master
+	Flags       map[string]string // of its running API server
+	Keys        comeback.Keys
 
 	ChangeLog *changelog.State    // set for a master, if the inventory has a log
 	Holdings  restorable.Holdings // a master's scheduled backups and its log

@@ -20,6 +20,11 @@ type Verdict struct {
 	ChangeLog   []SafeChange
 	Unprotected []Unprotected
 
+	Unreadable  []Unreadable
+	Odd         Disagreements
+	FailedCalls []facts.FailedCall
+	Stalls      []facts.Stall
+
 	Expiring       []facts.Host // whose first certificate is a problem
 	LocalFaults    []SharedFault
 	ChangedFiles   map[string][]declared.Gap // that explain a failing component, by host

@@ -18,6 +18,9 @@ func (c *evaluation) extensions() {
 	for _, w := range e.Webhooks {
 		c.problem("%s", w)
 	}
+	for _, w := range e.Skipped {
+		c.warn("requests pass without the webhook %s (%s %s): its Service %s %s", w.Name, w.Kind, w.Configuration, w.Service, w.Why)
+	}
 	for _, a := range e.APIs {
 		c.problem("%s", a)
 	}

@@ -73,6 +73,7 @@ func Cluster(st *facts.Cluster) Verdict {
 	if st.LeaderErr != "" {
 		c.problem("leaders: %s", st.LeaderErr)
 	}
+	c.paths()
 	c.extensions()
 	c.addons()
 	if st.NoRoomForPods {

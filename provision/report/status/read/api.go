@@ -14,7 +14,6 @@ import (
 	"github.com/ha-install/ha-install/provision/base/parallel"
 	"github.com/ha-install/ha-install/provision/check/drift"
 	"github.com/ha-install/ha-install/provision/kube"
-	"github.com/ha-install/ha-install/provision/kube/admission"
 	"github.com/ha-install/ha-install/provision/kube/clusterdns"
 	"github.com/ha-install/ha-install/provision/kube/netpolicy"
 	"github.com/ha-install/ha-install/provision/report/status/facts"
@@ -155,14 +154,4 @@ func editedConfigMaps(ctx context.Context, client *kube.Client, configs *drift.C
 		return nil
 	})
 	return slices.Concat(found...)
-}
-
-func findDeadExtensions(ctx context.Context, client *kube.Client) (e facts.Extensions) {
-	var webhooksErr, apisErr error
-	var wg sync.WaitGroup
-	wg.Go(func() { e.Webhooks, webhooksErr = admission.DeadWebhooks(ctx, client) })
-	wg.Go(func() { e.APIs, apisErr = admission.UnavailableAPIs(ctx, client) })
-	wg.Wait()
-	e.Err = errors.Join(webhooksErr, apisErr)
-	return e
 }

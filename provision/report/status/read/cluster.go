@@ -37,14 +37,16 @@ func Cluster(ctx context.Context, s *session.Session, began time.Time) facts.Clu
 	})
 	probes, configs := newMasterProbes(s.Cluster), &drift.Configs{Cluster: s.Cluster}
 	remote := &destinations{session: s, ctx: looking}
-	ready := askHosts(asked, &hosts, st.Hosts, probes, &round{s, logs, configs, &looks{patience: s.ScaleTimeout(lookPatience)}, remote})
+	taken := newPaths(looking, s)
+	ready := askHosts(asked, &hosts, st.Hosts, probes, &round{s, logs, configs, &looks{patience: s.ScaleTimeout(lookPatience)}, remote, taken})
 	restarts := &podRestarts{byNode: map[string][]facts.Restart{}}
 	var known apiState
 	var reading gatekeeper.Reading
 	wg.Go(func() {
 		known = queryAPIState(asked, ready)
+		taken.know(known)
 		if known.client != nil {
-			wg.Go(func() { st.Extensions = findDeadExtensions(looking, known.client) })
+			wg.Go(func() { st.Extensions = taken.deadExtensions(known.client) })
 			wg.Go(func() { st.Addons = addons.States(looking, known.client, withNetwork(s.Cluster)) })
 			wg.Go(func() { reading.API, _ = gatekeeper.ReadAPI(looking, known.client) }) // the hosts' files stand in
 			wg.Go(func() { st.Edits = editedConfigMaps(looking, known.client, configs) })
@@ -66,6 +68,7 @@ func Cluster(ctx context.Context, s *session.Session, began time.Time) facts.Clu
 	}
 	st.Found, st.Running = find(&st, s.Cluster, reading), runningOperations(st.Hosts)
 	st.Cordons = findCordons(s.Cluster, st.Found, known.nodes)
+	st.Paths = taken.wait(ctx, &st)
 	excuseDecay(&st)
 	restarts.addTo(&st, known)
 	logs.finish(&st)
@@ -89,6 +92,7 @@ func askHosts(ctx context.Context, wg *sync.WaitGroup, hosts []facts.Host, probe
 				if h.APIServer = APIServerStatus(ctx, r.session, ih, ready); h.APIServer != facts.OK {
 					r.logs.request(ih)
 				}
+				r.paths.begin(ctx, ih, h.APIServer)
 			}
 		}
 		checks := &hostChecks{round: r, ih: ih, st: h}

@@ -4,12 +4,15 @@ import (
 	"context"
 	"errors"
 	"slices"
+	"strings"
 	"sync"
 	"time"
 
 	"github.com/ha-install/ha-install/inventory"
 	"github.com/ha-install/ha-install/provision/base/phase"
 	"github.com/ha-install/ha-install/provision/base/units"
+	"github.com/ha-install/ha-install/provision/check/agreement"
+	"github.com/ha-install/ha-install/provision/check/comeback"
 	"github.com/ha-install/ha-install/provision/check/drift"
 	"github.com/ha-install/ha-install/provision/check/preflight"
 	"github.com/ha-install/ha-install/provision/kube"
@@ -34,6 +37,7 @@ type round struct {
 	configs      *drift.Configs
 	looks        *looks
 	destinations *destinations
+	paths        *paths
 }
 
 // hostChecks asks one host everything that needs no API server.
@@ -69,6 +73,9 @@ func (c *hostChecks) run(ctx context.Context, probes *masterProbes, api func(con
 	h, err := c.session.Host(c.ih.Name)
 	if err != nil {
 		st.SSH = err.Error()
+		if own, is := errors.AsType[*host.SettingsError](err); is {
+			st.BadSSHSettings, st.SSHAddress = strings.TrimPrefix(own.Error(), c.ih.Name+": "), c.ih.Address
+		}
 		probes.put(c.ih.Name, nil)
 		api(ctx)
 		return
@@ -109,17 +116,28 @@ func (c *hostChecks) healthChecks(ctx context.Context, h host.Reader) {
 func (c *hostChecks) noteRecords(ctx context.Context, q *look.Questions) {
 	_, _ = q.Query(ctx, hostProbeQuery(c.ih.Role)...)
 	q.Holder, q.Last = true, [][]string{lastStamp}
-	_, _ = gatekeeper.ReadHost(ctx, q, c.ih.Role)
+	_, _ = gatekeeper.ReadHost(ctx, q, c.ih.Role, c.sharedFiles()...)
 	if c.ih.Role == inventory.RoleControlPlane {
 		_, _ = certs.ReadDamaged(ctx, q) // it reads admin.conf too
 	}
+}
+
+func (c *hostChecks) sharedFiles() []string {
+	if c.ih.Role != inventory.RoleControlPlane {
+		return nil
+	}
+	return agreement.Files(c.session.Cluster)
 }
 
 // records starts the checks that need no daemon.
 func (c *hostChecks) records(ctx context.Context, h host.Host) {
 	st := c.st
 	c.check("whether an operation is running", func() (err error) { st.Held, err = h.Holder(ctx); return err })
-	c.check("whether an operation is unfinished", func() (err error) { st.Files, err = gatekeeper.ReadHost(ctx, h, c.ih.Role); return err })
+	c.check("whether an operation is unfinished", func() (err error) {
+		st.Files, err = gatekeeper.ReadHost(ctx, h, c.ih.Role, c.sharedFiles()...)
+		st.SharedFiles = agreement.Sums(c.sharedFiles(), st.Files.Seen)
+		return err
+	})
 	if c.ih.Role == inventory.RoleControlPlane {
 		c.check("its certificates", func() (err error) { st.Damaged, err = certs.ReadDamaged(ctx, h); return err })
 	}
@@ -257,6 +275,7 @@ func (c *hostChecks) staticPods(ctx context.Context, h host.Reader) error {
 	}
 	c.st.StrayManifests, c.st.Outdated = m.Strays, m.Differences()
 	c.st.APIServerAge = m.Age("kube-apiserver")
+	c.st.Flags, c.st.Keys = m.APIServerFlags(), comeback.KeysOf(m)
 	c.st.MemoryLimits = map[string]int64{}
 	for name, manifest := range m.Manifests {
 		c.st.MemoryLimits[name] = memoryLimit(manifest.Pod.Spec, name)

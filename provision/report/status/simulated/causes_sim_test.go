@@ -75,7 +75,8 @@ func TestNoFalsePass(t *testing.T) {
 				Name: "a.example.com", Rules: make([]admissionv1.RuleWithOperations, 1),
 				ClientConfig: admissionv1.WebhookClientConfig{Service: &admissionv1.ServiceReference{Namespace: "default", Name: "gone"}},
 			}}})
-		}, "webhook-dead : kubectl delete validatingwebhookconfiguration left"},
+		}, "webhook-dead : kubectl get validatingwebhookconfiguration left -o yaml >>validatingwebhookconfiguration-left.yaml && " +
+			"kubectl delete validatingwebhookconfiguration left"},
 		{"an aggregated API is down", func(w *sim.World) {
 			w.API.Set("apiservices", "", "v1.m", kubeapi.Object{"spec": kubeapi.Object{"service": kubeapi.Object{"name": "m"}},
 				"status": kubeapi.Object{"conditions": []kubeapi.Object{{"type": "Available", "status": "False"}}}})

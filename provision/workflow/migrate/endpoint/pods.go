@@ -25,6 +25,7 @@ func (m *move) work() rehearse.Work {
 		{Namespace: metav1.NamespaceSystem, Name: netpolicy.Name},
 	}}
 	if m.begins {
+		w.Restarts = true
 		w.Ready = inventory.HostNames(m.Cluster.Nodes())
 	}
 	return w

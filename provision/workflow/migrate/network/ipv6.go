@@ -55,7 +55,7 @@ func (a *addition) stages() []phase.Stage {
 }
 
 func (a *addition) rehearse() phase.Phase {
-	work := rehearse.Work{Drainer: a.drainer, ConfigMaps: true, Daemons: []types.NamespacedName{
+	work := rehearse.Work{Drainer: a.drainer, Restarts: true, ConfigMaps: true, Daemons: []types.NamespacedName{
 		flannelTraits.Agent, {Namespace: metav1.NamespaceSystem, Name: kube.KubeProxy}, {Namespace: metav1.NamespaceSystem, Name: netpolicy.Name},
 	}}
 	work.Drains = slices.DeleteFunc(inventory.HostNames(a.order), func(name string) bool { return slices.Contains(inventory.HostNames(a.missing), name) })
