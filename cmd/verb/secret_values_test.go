@@ -64,7 +64,7 @@ func TestAValueThatASchemaQuotesIsNotPrinted(t *testing.T) {
 	putFile(t, dir+"/v.yaml", sopsYAML)
 	putFile(t, dir+"/chart/Chart.yaml", chartYAML)
 	putFile(t, dir+"/chart/values.schema.json", `{"properties": {"word": {"pattern": "^a$"}, "phrase": {"pattern": "^a$"}, "pin": {"maximum": 9}}}`)
-	for _, line := range []string{"bundle create --kubernetes 1.37 --inventory", "validate", "validate -o json"} {
+	for _, line := range []string{"bundle create --kubernetes 1.38 --inventory", "validate", "validate -o json"} {
 		code, out, errOut := run(t, "", append(strings.Fields(line), file)...)
 		all := strings.ReplaceAll(out+errOut, ",", "")
 		if code == 0 || !strings.Contains(all, "phrase") || strings.Contains(all, "Kx4") || strings.Contains(all, "1528834") {
