@@ -17,10 +17,10 @@ import (
 	"github.com/ha-install/ha-install/provision/run/session"
 )
 
-// Check refuses if the API server of this master could not read the Secrets at its next start.
-func Check(s *session.Session, ih inventory.Host) phase.Check {
+// Check refuses if the API server of this master could not read one of the collections at its next start.
+func Check(s *session.Session, ih inventory.Host, collections ...string) phase.Check {
 	return phase.Check{Name: "the API server of " + ih.Name + " to be able to start again", Run: func(ctx context.Context) error {
-		return refusal(ctx, s, ih, reach.Secrets)
+		return refusal(ctx, s, ih, collections...)
 	}}
 }
 

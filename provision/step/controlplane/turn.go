@@ -14,6 +14,7 @@ import (
 	"github.com/ha-install/ha-install/provision/check/gate"
 	"github.com/ha-install/ha-install/provision/etcd"
 	"github.com/ha-install/ha-install/provision/etcd/quorum"
+	"github.com/ha-install/ha-install/provision/kube/reach"
 	"github.com/ha-install/ha-install/provision/machine/layout"
 	"github.com/ha-install/ha-install/provision/run/session"
 	"github.com/ha-install/ha-install/provision/step/balancer"
@@ -176,8 +177,8 @@ func (t *activeTurn) needs() []phase.Check {
 	if t.isMaster() && t.restarts() {
 		checks = append(checks, NoStrayManifests(t.s))
 	}
-	if t.isMaster() && !t.NoClients && !t.NoSpace && !t.Rescue { // a long defragmentation restarts the API server too
-		checks = append(checks, comeback.Check(t.s, t.Host))
+	if t.isMaster() && t.restarts() && !t.NoClients && !t.Rescue {
+		checks = append(checks, t.comesBack())
 	}
 	if t.isMaster() && !t.NoClients && !t.Rescue { // a rescue decides in do
 		checks = append(checks, t.othersHealthy())
@@ -187,6 +188,9 @@ func (t *activeTurn) needs() []phase.Check {
 	}
 	return checks
 }
+
+// comesBack asks only for the Secrets. A verb's rehearsal asks for the rest.
+func (t *activeTurn) comesBack() phase.Check { return comeback.Check(t.s, t.Host, reach.Secrets) }
 
 // flapPatience is how long another master may be unready. Readiness flaps after a start.
 const flapPatience = 15 * time.Second
@@ -274,7 +278,7 @@ func (t *activeTurn) takeOut(ctx context.Context) (graceful bool, err error) {
 	if graceful && t.Rescue {
 		needs, cancel := context.WithTimeout(ctx, phase.DefaultGateTimeout)
 		defer cancel()
-		if err = comeback.Check(t.s, t.Host).Run(needs); err == nil {
+		if err = t.comesBack().Run(needs); err == nil {
 			err = t.othersHealthy().Run(needs)
 		}
 	}
@@ -306,6 +310,11 @@ func (t *activeTurn) moveClients(ctx context.Context) error {
 	}
 	lost := inventory.HostNames(t.Lost)
 	t.sheds = t.Defragments && !t.NoSpace && BlocksForLong(ctx, t.s, t.Host)
+	if t.sheds { // which restarts the API server
+		if err := t.comesBack().Run(ctx); err != nil {
+			return err
+		}
+	}
 	if !t.restarts() && !t.sheds { // new clients are better off elsewhere
 		return balancer.Drain(ctx, t.s, t.Host, lost...)
 	}

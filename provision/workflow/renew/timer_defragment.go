@@ -127,6 +127,9 @@ func (t Timer) defragmentInTurn(ctx context.Context, r *ownRenewal, run *phase.R
 	if err := all.requireIdleAndHealthy(working); err != nil {
 		return "", err
 	}
+	if err := all.requireComeback(working); err != nil {
+		return "", err
+	}
 	if err := r.requireSpace(working, before); err != nil {
 		return "", err
 	}

@@ -7,7 +7,9 @@ import (
 	"time"
 
 	"github.com/ha-install/ha-install/provision/base/phase"
+	"github.com/ha-install/ha-install/provision/check/comeback"
 	"github.com/ha-install/ha-install/provision/check/gate"
+	"github.com/ha-install/ha-install/provision/kube/reach"
 	"github.com/ha-install/ha-install/provision/machine/certs"
 	"github.com/ha-install/ha-install/provision/machine/staticpod"
 	"github.com/ha-install/ha-install/provision/step/controlplane"
@@ -65,6 +67,9 @@ func (t Timer) restartIfOld(ctx context.Context, r *ownRenewal, run *phase.Runne
 
 // mayRestart accepts an outage of the API only for an urgent restart.
 func (m *masters) mayRestart(ctx context.Context, n need) error {
+	if err := m.requireComeback(ctx); err != nil {
+		return err
+	}
 	if n == urgent { // only the kubelet would start it again
 		ctx, cancel := context.WithTimeout(ctx, gateBudget)
 		defer cancel()
@@ -74,6 +79,13 @@ func (m *masters) mayRestart(ctx context.Context, n need) error {
 		return err
 	}
 	return m.requireAPIServers(ctx)
+}
+
+// requireComeback keeps the timers from ending one API server after the other, with nobody watching.
+func (m *masters) requireComeback(ctx context.Context) error {
+	ctx, cancel := context.WithTimeout(ctx, gateBudget)
+	defer cancel()
+	return comeback.Check(m.Session, m.self, reach.NeededAtStart...).Run(ctx)
 }
 
 // restartAPIServer needs no undo, wherever it is killed: the kubelet starts a new API server.
