@@ -14,6 +14,7 @@ import (
 	"k8s.io/client-go/rest"
 
 	"github.com/ha-install/ha-install/provision/kube"
+	"github.com/ha-install/ha-install/provision/remote/host"
 	"github.com/ha-install/ha-install/templates/timing"
 )
 
@@ -27,8 +28,38 @@ const (
 
 // Failure says why a call does not work. The zero value means that it works.
 type Failure struct {
-	Why   string
-	Hangs bool
+	Why    string
+	Hangs  bool
+	Reason Reason
+}
+
+// Reason is a kind of failure that has a remedy of its own. The zero value stands for all others.
+type Reason int
+
+// The reasons. The first two are about the callee's certificate, and the next two about the caller's.
+const (
+	Expired Reason = iota + 1
+	Untrusted
+	Unauthorized
+	Forbidden
+	NoTunnel // sshd has refused, so the call was not made
+)
+
+// reasonOf reads an error that an API server or sshd has passed on as text.
+func reasonOf(err error) Reason {
+	switch said := err.Error(); {
+	case strings.Contains(said, "x509: certificate has expired"):
+		return Expired
+	case strings.Contains(said, "x509:"):
+		return Untrusted
+	case apierrors.IsUnauthorized(err):
+		return Unauthorized
+	case apierrors.IsForbidden(err):
+		return Forbidden
+	case strings.Contains(said, host.TunnelsForbidden):
+		return NoTunnel
+	}
+	return 0
 }
 
 // Try makes a call until it works, hangs, or has failed several times. The error means that ctx has ended first.
@@ -47,7 +78,7 @@ func Try(ctx context.Context, call func(context.Context) error) (Failure, error)
 		case late || isNetwork && timeout.Timeout():
 			return Failure{Why: "it does not answer", Hangs: true}, nil
 		case attempt == attempts:
-			return Failure{Why: brief(err.Error())}, nil
+			return Failure{Why: brief(err.Error()), Reason: reasonOf(err)}, nil
 		}
 		if err := timing.Sleep(ctx, pause); err != nil {
 			return Failure{}, err

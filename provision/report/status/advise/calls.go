@@ -6,6 +6,7 @@ import (
 
 	"github.com/ha-install/ha-install/provision/base/advice"
 	"github.com/ha-install/ha-install/provision/kube"
+	"github.com/ha-install/ha-install/provision/kube/reach"
 	"github.com/ha-install/ha-install/provision/machine/diagnose"
 	"github.com/ha-install/ha-install/provision/report/status/facts"
 	"github.com/ha-install/ha-install/provision/report/status/judge"
@@ -35,7 +36,7 @@ func (c *diagnosis) callCause(f facts.FailedCall) facts.Cause {
 	case f.Callee == facts.AuthenticationWebhook, f.Callee == facts.AuthorizationWebhook:
 		cause.Host = f.From[0]
 		return cause.ShownBy(diagnose.APIServer.LogCommand(), "Start that server, or correct its kubeconfig on the master.").OnHost()
-	case f.Callee == facts.AggregatedAPI && strings.Contains(f.Why, "credentials"):
+	case f.Callee == facts.AggregatedAPI && f.Reason == reach.Unauthorized:
 		return cause.ShownBy(advice.New("kubectl describe apiservice %s", f.Name), "It rejects the front proxy's certificate. Restart its pods.")
 	case othersReach:
 		return cause.ShownBy(facts.Preflight, "The other API servers reach it. Check this master's routes, firewall and kube-proxy.")
@@ -57,16 +58,16 @@ func kubeletRemedy(cause facts.Cause, f facts.FailedCall) facts.Cause {
 	if cause.Host == "" {
 		cause.Host = f.Name
 	}
-	switch says := func(text string) bool { return strings.Contains(f.Why, text) }; {
-	case says("certificate has expired"):
+	switch f.Reason {
+	case reach.Expired:
 		return cause.FixedBy(facts.Renew)
-	case says("x509:"):
+	case reach.Untrusted:
 		return cause.FixedBy(facts.Apply).Advising(advice.Say("That signs a certificate that the kubelet has made. For any other, run: ").
 			Run(facts.RenewAll))
-	case says("Forbidden"):
+	case reach.Forbidden:
 		const bind = "kubectl create clusterrolebinding %s --clusterrole system:kubelet-api-admin --user kube-apiserver-kubelet-client"
 		return cause.FixedBy(advice.New(bind, kube.KubeletAccessBinding))
-	case says("Unauthorized"), says("credentials"):
+	case reach.Unauthorized:
 		return cause.FixedBy(facts.RenewAll)
 	}
 	return cause.ShownBy(facts.Preflight, "kubectl logs and exec fail there. Let port 10250 pass from the masters to that node.")

@@ -14,6 +14,7 @@ func (c *evaluation) addons() {
 // extensions are problems although they are not ours: a dead webhook rejects requests, and without
 // an aggregated API no namespace can be deleted.
 func (c *evaluation) extensions() {
+	c.paths()
 	e := c.st.Extensions
 	for _, w := range e.Webhooks {
 		c.problem("%s", w)

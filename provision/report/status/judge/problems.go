@@ -73,7 +73,6 @@ func Cluster(st *facts.Cluster) Verdict {
 	if st.LeaderErr != "" {
 		c.problem("leaders: %s", st.LeaderErr)
 	}
-	c.paths()
 	c.extensions()
 	c.addons()
 	if st.NoRoomForPods {

@@ -212,7 +212,7 @@ func (s server) webhooks(hooks []admission.Webhook, manifest staticpod.Manifest)
 	for at, served := range byServer {
 		calls.Go(func() {
 			failure, err := reach.Try(s.ctx, func(ctx context.Context) error { return at.Call(ctx, s.session.On(s.master)) })
-			if strings.Contains(failure.Why, host.TunnelsForbidden) {
+			if failure.Reason == reach.NoTunnel {
 				failure, err = reach.Failure{}, errors.New(s.master+": "+host.TunnelsForbidden)
 			}
 			for _, w := range served {
