@@ -15,7 +15,7 @@ const DefaultInventory = "inventory.yaml"
 
 // InventoryPlace returns the index of the inventory among a verb's arguments, or -1 if the verb can do without one.
 func InventoryPlace(c *cobra.Command) int {
-	return slices.IndexFunc(strings.Fields(c.Use)[1:], func(word string) bool { return strings.HasPrefix(word, "INVENTORY") })
+	return slices.IndexFunc(strings.Fields(c.Use)[1:], func(word string) bool { return word == "INVENTORY" || word == "INVENTORY|DIRECTORY" })
 }
 
 // AllowDefaultInventory lets a verb that needs an inventory run without its path.

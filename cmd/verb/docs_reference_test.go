@@ -115,9 +115,9 @@ type sharedPassage struct{ heading, text string }
 func TestReferenceOfTheVerbsIsCurrent(t *testing.T) {
 	r := verbReference{root: Commands()}
 	r.verbs = availableVerbs(r.root)
-	r.root.PersistentFlags().VisitAll(plainSwitch)
+	r.root.PersistentFlags().VisitAll(cli.PlainSwitch)
 	for _, c := range r.verbs {
-		c.Flags().VisitAll(plainSwitch)
+		c.Flags().VisitAll(cli.PlainSwitch)
 	}
 	r.flags = sharedFlags(r.root, r.verbs)
 	r.passages = []sharedPassage{
@@ -235,7 +235,7 @@ func (r verbReference) section(c *cobra.Command) string {
 		}
 	}
 	help = strings.TrimSpace(help)
-	page, explained := pageOf(c), slices.Contains(explainedIn, cli.VerbName(c))
+	page, explained := cli.ManualPage(c), slices.Contains(explainedIn, cli.VerbName(c))
 	if explained {
 		_, fields, hasJSON := strings.Cut(help, "-o json prints one object")
 		help = c.Short + "."

@@ -148,7 +148,7 @@ before and after every change.`,
 	cli.Group(root)
 	readNumbersAlike(root)
 	shareHabits(root)
-	root.SetHelpFunc(showHelp)
+	root.SetHelpFunc(cli.ShowHelp)
 	return root
 }
 

@@ -6,13 +6,10 @@ import (
 )
 
 func TestTheTunnelAdmitsOnlyNodes(t *testing.T) {
-	if out, err := exec.CommandContext(t.Context(), "unshare", "--net", "--mount", "iptables", "-S").CombinedOutput(); err != nil {
-		t.Skipf("needs root and iptables: %v: %s", err, out)
-	}
 	for _, family := range []string{"4", "6"} {
 		t.Run("IPv"+family, func(t *testing.T) {
 			t.Parallel()
-			trial := exec.CommandContext(t.Context(), "unshare", "--net", "--mount", "sh", "testdata/tunnel_trial.sh", "tunnel.sh", family)
+			trial := exec.CommandContext(t.Context(), "unshare", "--map-root-user", "--net", "--mount", "sh", "testdata/tunnel_trial.sh", "tunnel.sh", family)
 			if out, err := trial.CombinedOutput(); err != nil {
 				t.Errorf("%v\n%s", err, out)
 			}

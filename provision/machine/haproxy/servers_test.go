@@ -83,9 +83,6 @@ func who(c net.Conn) string {
 }
 
 func TestARealHAProxyKeepsItsConnections(t *testing.T) {
-	if _, err := exec.LookPath("haproxy"); err != nil {
-		t.Skip(err)
-	}
 	dir, w1, w2 := t.TempDir(), worker(t, "w-1"), worker(t, "w-2")
 	b, web := haproxy.Backend{Socket: filepath.Join(dir, "a")}, filepath.Join(dir, "w")
 	config := func(servers ...string) []byte {

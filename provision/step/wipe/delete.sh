@@ -10,5 +10,5 @@ for path; do
 	fi
 done
 for path; do
-	if [ -d "${path%/*}" ]; then sync -- "${path%/*}"; fi
+	if [ -d "${path%/*}" ]; then sync -d -- "${path%/*}"; fi
 done

@@ -1,4 +1,4 @@
-package verb
+package cli
 
 import (
 	"cmp"
@@ -8,8 +8,6 @@ import (
 
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
-
-	"github.com/ha-install/ha-install/cmd/cli"
 )
 
 // manualPage has the page of cmd/docs that explains each verb. A verb without one has its parent's.
@@ -66,18 +64,19 @@ var manualPage = map[string]string{
 	"versions":                         "software.md#versions",
 }
 
-func pageOf(c *cobra.Command) string {
-	if page, has := manualPage[cli.VerbName(c)]; has {
+// ManualPage returns the page of cmd/docs that explains a verb.
+func ManualPage(c *cobra.Command) string {
+	if page, has := manualPage[VerbName(c)]; has {
 		return page
 	}
-	return pageOf(c.Parent())
+	return ManualPage(c.Parent())
 }
 
-// showHelp puts what to type first, and the description after it.
-func showHelp(c *cobra.Command, _ []string) {
+// ShowHelp puts what to type first, and the description after it.
+func ShowHelp(c *cobra.Command, _ []string) {
 	w := c.OutOrStdout()
-	c.LocalFlags().VisitAll(plainSwitch)
-	c.InheritedFlags().VisitAll(plainSwitch)
+	c.LocalFlags().VisitAll(PlainSwitch)
+	c.InheritedFlags().VisitAll(PlainSwitch)
 	if !c.IsAdditionalHelpTopicCommand() {
 		section(w, "Usage:", usageOf(c))
 		section(w, "Examples:", c.Example)
@@ -93,7 +92,7 @@ func showHelp(c *cobra.Command, _ []string) {
 		section(w, "Flags:", c.LocalFlags().FlagUsages())
 		section(w, "Flags of every verb:", c.InheritedFlags().FlagUsages())
 	}
-	fmt.Fprintf(w, "Manual: cmd/docs/%s\n", pageOf(c))
+	fmt.Fprintf(w, "Manual: cmd/docs/%s\n", ManualPage(c))
 }
 
 func section(w io.Writer, title, text string) {
@@ -110,8 +109,8 @@ func usageOf(c *cobra.Command) string {
 	if c.HasAvailableSubCommands() {
 		lines = append(lines, c.CommandPath()+" COMMAND")
 	}
-	if cli.InventoryPlace(c) >= 0 {
-		lines = append(lines, "Without INVENTORY, it takes "+cli.DefaultInventory+" from the working directory.")
+	if InventoryPlace(c) >= 0 {
+		lines = append(lines, "Without INVENTORY, it takes "+DefaultInventory+" from the working directory.")
 	}
 	return "  " + strings.Join(lines, "\n  ")
 }
@@ -126,8 +125,8 @@ func listVerbs(parent *cobra.Command, wanted func(*cobra.Command) bool) string {
 	return list.String()
 }
 
-// plainSwitch keeps "[=true|false]" out of a flag's help, by hiding the value's IsBoolFlag.
-func plainSwitch(f *pflag.Flag) {
+// PlainSwitch keeps "[=true|false]" out of a flag's help, by hiding the value's IsBoolFlag.
+func PlainSwitch(f *pflag.Flag) {
 	if f.Value.Type() == "bool" {
 		f.Value = struct{ pflag.Value }{f.Value}
 	}
