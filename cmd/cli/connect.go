@@ -6,7 +6,6 @@ import (
 	"io"
 	"os"
 	"os/user"
-	"strings"
 	"sync"
 	"time"
 
@@ -63,7 +62,7 @@ func reportSlowDials(out io.Writer, dial session.Dial) session.Dial {
 // Operation describes this run for the cluster lock and the journal.
 func Operation(c *cobra.Command, cluster *inventory.Cluster, args []string) session.Operation {
 	return session.Operation{
-		Command:  strings.Join(append([]string{c.CommandPath()}, args...), " "),
+		Command:  commandLine(c, args),
 		Operator: operator(), Version: c.Root().Version, InventorySHA256: cluster.SHA256(),
 		ExitCode: func(err error) int { return exitcode.OfRun(c.Context(), err) },
 	}

@@ -149,6 +149,9 @@ func ReadInventory(c *cobra.Command, file string) ([]byte, error) {
 		}
 		return nil, &exitcode.InvalidError{Err: fmt.Errorf("%w; `ha-install init %s` writes one to start from", err, Path(file))}
 	}
+	if err == nil {
+		nameInHints(c, file)
+	}
 	return data, err
 }
 

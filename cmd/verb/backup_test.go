@@ -97,7 +97,7 @@ func TestBackupListNeedsNoHost(t *testing.T) {
 func TestBackupVerifySaysItsResultByExitCode(t *testing.T) {
 	file := writeInventory(t, nil)
 	recipients, identity := recipientFiles(t)
-	if code, _, errOut := run(t, "", "backup", "verify", "--offline", file); code != exitcode.Other || !strings.Contains(errOut, "`ha-install backup create INVENTORY` makes one") {
+	if code, _, errOut := run(t, "", "backup", "verify", "--offline", file); code != exitcode.Other || !strings.Contains(errOut, "`ha-install backup create "+file+"` makes one") {
 		t.Errorf("without a backup: exit %d, %s", code, errOut)
 	}
 	good := putBackup(t, file, time.Now(), recipients)

@@ -2,6 +2,7 @@ package verb
 
 import (
 	"context"
+	"time"
 
 	"github.com/spf13/cobra"
 
@@ -10,11 +11,13 @@ import (
 	"github.com/ha-install/ha-install/cmd/view/progress"
 	"github.com/ha-install/ha-install/provision/remote/host"
 	"github.com/ha-install/ha-install/provision/report/history"
+	"github.com/ha-install/ha-install/provision/report/kubeconfig"
 	"github.com/ha-install/ha-install/provision/run/session"
 )
 
 func newHistory() *cobra.Command {
 	var output string
+	var certificates bool
 	c := cli.InventoryArg(&cobra.Command{
 		Use:   "history INVENTORY",
 		Short: "List past operations: when, who, what, and how each ended",
@@ -22,18 +25,25 @@ func newHistory() *cobra.Command {
 masters. Each master keeps the last 50 operations in ` + host.JournalDir + `.
 
 An operation that "broke off" never recorded a result: its process, machine or
-connections died. The next apply resumes from the current state.`,
+connections died. The next apply resumes from the current state.
+
+--certificates lists the certificates that "kubeconfig user" has issued instead. The
+cluster keeps the last 2,000 or so in a ConfigMap, so this needs the API.`,
 		Example: `  ha-install history inventory.yaml
   ha-install history show inventory.yaml          # the newest one
   ha-install history show inventory.yaml 20261122t171500z-3f9a2c`,
 	})
 	cli.OutputFlag(c, &output, "text", "json")
+	c.Flags().BoolVar(&certificates, "certificates", false, "list the certificates that were issued to users")
 	c.RunE = func(c *cobra.Command, args []string) error {
 		s, err := cli.ConnectReadOnly(c, args[0])
 		if err != nil {
 			return err
 		}
 		defer s.Close()
+		if certificates {
+			return listCertificates(c, s, output)
+		}
 		all, err := history.List(c.Context(), s)
 		if err != nil {
 			return err
@@ -45,6 +55,22 @@ connections died. The next apply resumes from the current state.`,
 	}
 	c.AddCommand(newHistoryShow())
 	return c
+}
+
+func listCertificates(c *cobra.Command, s *session.Session, output string) error {
+	all, err := kubeconfig.Certificates(c.Context(), s)
+	if err != nil {
+		return err
+	}
+	if output == "json" {
+		return format.WriteJSON(c.OutOrStdout(), certificatesOutput{all})
+	}
+	return progress.RenderCertificates(c.OutOrStdout(), all, time.Now())
+}
+
+// certificatesOutput is the output of `history --certificates -o json`.
+type certificatesOutput struct {
+	Certificates []kubeconfig.Certificate `json:"certificates"`
 }
 
 func newHistoryShow() *cobra.Command {

@@ -33,6 +33,7 @@ The CA key therefore stays on the masters, and the audit log records the request
 The request is deleted once signed. The private key is generated on this machine
 and stored only in the file. The file is written after the endpoint has accepted
 the certificate. An existing file is overwritten only if you confirm.
+"ha-install history --certificates" lists what was issued, and by whom.
 
 Names that start with "system:" or "kubeadm:" are reserved and refused. For the
 administrator's kubeconfig, use "ha-install kubeconfig".`
@@ -74,6 +75,7 @@ func newKubeconfigUser() *cobra.Command {
 		}
 		s := session.ConnectAsync(c.Context(), cluster, base, cli.Dial(c.Context()))
 		defer s.Close()
+		s.Operation = cli.Operation(c, cluster, args)
 		issued, err := kubeconfig.ForUser(c.Context(), s, user, groups, time.Duration(ttl))
 		if err != nil {
 			return err

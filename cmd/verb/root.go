@@ -20,6 +20,7 @@ import (
 	"github.com/ha-install/ha-install/cmd/verb/auditcmd"
 	"github.com/ha-install/ha-install/cmd/verb/backupcmd"
 	"github.com/ha-install/ha-install/cmd/verb/bundlecmd"
+	"github.com/ha-install/ha-install/cmd/verb/drillcmd"
 	"github.com/ha-install/ha-install/cmd/view/progress"
 	"github.com/ha-install/ha-install/inventory"
 	"github.com/ha-install/ha-install/inventory/redact"
@@ -34,13 +35,14 @@ func Execute(ctx context.Context, args []string, in io.Reader, out, errOut io.Wr
 	return execute(ctx, newRoot(), args, in, out, errOut)
 }
 
-// execute runs a verb of root behind the filter for secrets.
+// execute runs a verb of root behind the filters for secrets and for hints.
 func execute(ctx context.Context, root *cobra.Command, args []string, in io.Reader, rawOut, rawErrOut io.Writer) int {
 	silenceLibraries()
 	registerEnvironment(args)
 	exemptVerbs(root)
-	out, errOut := redact.NewWriter(rawOut), redact.NewWriter(rawErrOut)
-	defer func() { _, _ = out.Flush(), errOut.Flush() }() // there is nowhere to report it
+	safeOut, safeErrOut := redact.NewWriter(rawOut), redact.NewWriter(rawErrOut)
+	defer func() { _, _ = safeOut.Flush(), safeErrOut.Flush() }() // there is nowhere to report it
+	out, errOut := cli.NewHintWriter(safeOut), cli.NewHintWriter(safeErrOut)
 	root.SetArgs(args)
 	root.SetIn(in)
 	root.SetOut(out)
@@ -142,7 +144,7 @@ before and after every change.`,
 	addTask(root, "Install", newPreflight(), newPlan(), newApply(), newAdopt(), newKubeconfig())
 	addTask(root, "Observe", newStatus(), newHistory(), newApplied(), newVersions(), auditcmd.New(Version), newDebug())
 	addTask(root, "Maintain", newUpgrade(), newReboot(), newMaintenance(), newShutdown(), newStart(), newCerts(), newEtcd(), newMigrate(), newRemove(), newReset())
-	addTask(root, "Protect", backupcmd.New(), newDrill())
+	addTask(root, "Protect", backupcmd.New(), drillcmd.New(Version))
 	addTask(root, "Repair", newReplace(), newRecover(), newRestore())
 	root.AddCommand(newVersion(), newAlerts())
 	cli.Group(root)

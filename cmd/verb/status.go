@@ -32,8 +32,9 @@ the cause, status reads the logs of the components that are down.
 and reports changes. The exit code is the last verdict. On a terminal the output
 refreshes in place. In a pipe each round is a block, or a line with -o json.
 
-On a terminal, a cluster that passes is shown on one screen. -o wide shows every
-table, and so does the text in a pipe.
+On a terminal, status fits one screen: the verdict, the first cause with its command,
+and the warnings, the most harmful first. -o wide adds the symptoms and every table,
+and so does the text in a pipe.
 
 -o prometheus prints gauges for the textfile collector of Prometheus' node exporter.
 

@@ -17,7 +17,7 @@ func warnWithoutBackup(st status.Status, c *inventory.Cluster, base string) stat
 	}
 	local, _ := backup.In(backupcmd.BackupDirectory(base, ""), c.Metadata.Name).List() // what cannot be listed cannot be restored
 	if !slices.ContainsFunc(local, func(e backup.Entry) bool { return e.Err == nil }) {
-		st.Warnings = slices.Insert(slices.Clone(st.Warnings), 0, // first, so that a brief status shows it
+		st.Warnings = slices.Insert(slices.Clone(st.Warnings), 0,
 			"no backup is scheduled, and none is beside the inventory: ha-install backup create INVENTORY")
 	}
 	return st

@@ -150,6 +150,7 @@ var publicDocuments = map[string]any{
 	"output drill":                          drill.Report{},
 	"output etcd members, etcd alarms list": status.EtcdMembers{},
 	"output explain":                        explanation{},
+	"output history certificates":           certificatesOutput{},
 	"output history":                        historyOutput{},
 	"output history show":                   history.Operation{},
 	"output preflight":                      preflight.Report{},

@@ -70,11 +70,14 @@ func (f Filter) safeLength(text string) int {
 	return safe
 }
 
-// Unwrap returns the stream below a Writer, and any other as it is. Use it to ask for a terminal's
-// properties, and for data that must stay whole, such as a kubeconfig.
+// Unwrap returns the stream below a Writer, also if other filters lie above that, and any other stream as it is.
+// Use it to ask for a terminal's properties, and for data that must stay whole, such as a kubeconfig.
 func Unwrap(out io.Writer) io.Writer {
-	if w, filtered := out.(*Writer); filtered {
+	switch w := out.(type) {
+	case *Writer:
 		return w.out
+	case interface{ Unwrap() io.Writer }:
+		return Unwrap(w.Unwrap())
 	}
 	return out
 }

@@ -49,7 +49,7 @@ func statusOnOneScreen(t *testing.T) {
 	text := onTerminal()
 	t.Log("\n" + text)
 	lines := strings.Split(text, "\n")
-	if len(lines) > 24 || slices.ContainsFunc(lines, func(l string) bool { return len(l) > 100 }) || !strings.Contains(text, "\nPASS  (") {
+	if len(lines) > 24 || slices.ContainsFunc(lines, func(l string) bool { return len(l) > 100 }) || !strings.Contains("\n"+text, "\nPASS  (") {
 		t.Errorf("it does not pass on 24 rows of 100 columns:\n%s", text)
 	}
 	if wide := onTerminal("-o", "wide"); !strings.Contains(wide, "OPERATION") || !strings.Contains(wide, backups) {

@@ -75,7 +75,7 @@ func noticedAndRepaired(t *testing.T, path, host, about string, stopsReboot bool
 		shell(t, host, onHost)
 	}
 	if line := cmp.Or(here, m[1]); line != "" {
-		ha(t, strings.Fields(strings.Replace(line, "INVENTORY", path, 1))[1:]...).want(t, 0)
+		ha(t, strings.Fields(line)[1:]...).want(t, 0)
 	}
 	const slowProbe = "no answer in time over our own connection" // while a restarted kubelet keeps the shared cores busy
 	warnings, passed = warningsAbout(t, path, host)

@@ -82,7 +82,7 @@ func allDataLost(t *testing.T, path, store string, made backedUpAs) {
 	if killed.code != -1 {
 		t.Fatalf("the run was not killed: exit %d\n%s", killed.code, killed.tail())
 	}
-	ha(t, "apply", "--yes", path).want(t, 3, "a restore of the cluster was interrupted", "ha-install restore INVENTORY --from "+made.Path)
+	ha(t, "apply", "--yes", path).want(t, 3, "a restore of the cluster was interrupted", "ha-install restore "+path+" --from "+made.Path)
 	const least = 6 // exchanged, etcd, API servers, controllers, the worker, tried, finished
 	killedAtEveryEnd(t, least, restore...)
 	t.Logf("all data lost, restored from %d bytes in %s, with apply's refusal", made.Manifest.Snapshot.Bytes, time.Since(began).Round(time.Second))

@@ -247,7 +247,7 @@ func movedMaster(t *testing.T, _ string) {
 	}))
 	awaitTheirLeader(t, "cp-3")
 	s, r := statusOf(t, path)
-	if wantSaid(t, r, "cp-3 has a new address", "ha-install migrate addresses INVENTORY"); s.State != "DEGRADED" {
+	if wantSaid(t, r, "cp-3 has a new address", "ha-install migrate addresses "+path); s.State != "DEGRADED" {
 		t.Errorf("the state is %s", s.State)
 	}
 	ha(t, "apply", path).want(t, 4, "it joined the cluster as "+old)

@@ -52,6 +52,7 @@ func randomWalks(t *testing.T) {
 
 // replay is the operator of one walk on the lab.
 type replay struct {
+	lastFile string // the inventory of the last command, which its hints name
 	t        *testing.T
 	hosts    []string // of the current inventory
 	endpoint labEndpoint
@@ -137,7 +138,8 @@ func (r *replay) run(step walk.Step) result {
 		line = strings.Replace(line, from[0], "--from "+r.writer.backup, 1)
 	}
 	_, named, _ := strings.Cut(line, "INVENTORY")
-	args := append(strings.Fields(strings.Replace(line, "INVENTORY", r.file(), 1)), "-o", "json")
+	r.lastFile = r.file()
+	args := append(strings.Fields(strings.Replace(line, "INVENTORY", r.lastFile, 1)), "-o", "json")
 	switch verb := args[0]; {
 	case verb == "remove" || verb == "replace":
 		args = append(args, "--backup-directory", r.store, "--confirm", strings.Join(strings.Fields(named), ","))
@@ -217,7 +219,7 @@ func (r *replay) follow(line string) (next string) {
 	}
 	line = newHostWord.ReplaceAllStringFunc(line, func(string) string { return r.newMaster() })
 	if got := r.run(walk.Step{Line: line}); got.code != 0 {
-		return walk.NextAfter(got.stderr)
+		return walk.NextAfter(strings.ReplaceAll(got.stderr, r.lastFile, "INVENTORY"))
 	}
 	if strings.HasPrefix(line, "ha-install replace") || strings.HasPrefix(line, "ha-install remove --dead") {
 		r.unlist(slices.DeleteFunc(slices.Clone(r.off), func(name string) bool { return !slices.Contains(strings.Fields(line), name) }))

@@ -153,6 +153,7 @@ func (o *Operator) statusThrough(wrap func(host.Host) host.Host) status.Status {
 // causes has a fault for each kind of cause that status can print.
 var causes = map[string]situation{
 	"all-silent":       powerFails("lb-1", "lb-2", "cp-1", "cp-2", "cp-3", "w-1"),
+	"no-quorum":        powerFails("cp-2", "cp-3"),
 	"host-unreachable": on(threeMasters, func(o *Operator) { o.PowerOff("cp-2") }),
 	"shut-down": {threeMasters, func(o *Operator) func() {
 		o.must("shutdown INVENTORY")

@@ -3,11 +3,13 @@ package progress
 import (
 	"fmt"
 	"io"
+	"strings"
 	"text/tabwriter"
 	"time"
 
 	"github.com/ha-install/ha-install/cmd/cli/format"
 	"github.com/ha-install/ha-install/provision/report/history"
+	"github.com/ha-install/ha-install/provision/report/kubeconfig"
 	"github.com/ha-install/ha-install/provision/run/session"
 )
 
@@ -22,6 +24,26 @@ func RenderHistory(out io.Writer, all []history.Operation) error {
 	for _, p := range all {
 		fmt.Fprintf(w, "%s\t%s\t%s\t%s\t%d\t%s\t%s\n", p.ID, p.Began.Local().Format(time.DateTime), format.ShortDuration(p.Took), format.OrDash(p.Operator), p.Changed, outcome(p), format.OrDash(p.Command))
 	}
+	return w.Flush()
+}
+
+// RenderCertificates prints one row for each certificate that a user was given.
+func RenderCertificates(out io.Writer, all []kubeconfig.Certificate, now time.Time) error {
+	if len(all) == 0 {
+		_, err := fmt.Fprintln(out, "no certificate of a user is on record")
+		return err
+	}
+	rows := "ISSUED\tBY\tUSER\tGROUPS\tVALID UNTIL\n"
+	for _, c := range all {
+		until := c.NotAfter.Local().Format(time.DateTime)
+		if c.NotAfter.Before(now) {
+			until += " (expired)"
+		}
+		cells := []string{c.Issued.Local().Format(time.DateTime), format.OrDash(c.By), c.User, format.OrDash(strings.Join(c.Groups, ",")), until}
+		rows += strings.Join(cells, "\t") + "\n"
+	}
+	w := tabwriter.NewWriter(out, 0, 0, 2, ' ', 0)
+	_, _ = io.WriteString(w, rows) // Flush reports a failure
 	return w.Flush()
 }
 

@@ -13,6 +13,7 @@ import (
 	"github.com/charmbracelet/x/ansi"
 
 	"github.com/ha-install/ha-install/cmd/cli/format"
+	"github.com/ha-install/ha-install/cmd/cli"
 	"github.com/ha-install/ha-install/inventory/redact"
 	"github.com/ha-install/ha-install/provision/base/phase"
 	"github.com/ha-install/ha-install/provision/base/units"
@@ -41,7 +42,7 @@ func (l *live) event(e phase.Event) {
 		l.start()
 	}
 	e = l.plain.calm.reword(e)
-	line := redact.Text(l.plain.line(e))
+	line := redact.Text(cli.WithHints(l.plain.out, l.plain.line(e)))
 	if l.prog == nil {
 		l.plain.print(line)
 		return

@@ -7,6 +7,8 @@ import (
 	"strings"
 	"time"
 
+	"github.com/charmbracelet/x/ansi"
+
 	"github.com/ha-install/ha-install/cmd/cli/format"
 	"github.com/ha-install/ha-install/provision/base/phase"
 	"github.com/ha-install/ha-install/provision/base/units"
@@ -125,7 +127,7 @@ func (p *plain) format(e phase.Event) string {
 		short := e.Elapsed.Duration() <= waitNoticeDelay || p.quiet && e.Elapsed.Duration() < noticeableWait
 		if words := wordsOf(e.Message); !short && p.waits[who] != words {
 			p.waits[who] = words
-			return row(yellow, "...", "waiting for "+format.FirstLine(e.Message))
+			return row(yellow, "...", "waiting for "+p.shorten(format.FirstLine(e.Message)))
 		}
 	case phase.Progress:
 		if p.due(e) {
@@ -155,6 +157,15 @@ func (p *plain) format(e phase.Event) string {
 		return strings.TrimSuffix(format.IndentBlock(e.Message), "\n")
 	}
 	return ""
+}
+
+// shorten keeps a wait that has many reasons from filling the screen. If the wait fails, its error has them all.
+func (p *plain) shorten(reasons string) string {
+	const most = 250
+	if p.lines {
+		return reasons
+	}
+	return ansi.Truncate(reasons, most, "...")
 }
 
 // end sums up a successful run. The caller prints errors.

@@ -14,16 +14,28 @@ import (
 )
 
 // drillHead holds the column titles of drillRow.
-var drillHead = []string{"scenario", "host", "failed writes", "failed reads", "write gap", "moved", "taken over", "new pod", "pod replaced", "workload", "failed lookups", "recovered", "lost", "verdict"}
+var drillHead = []string{
+	"scenario", "verdict", "host", "failed writes", "failed reads", "write gap", "moved", "lost",
+	"taken over", "new pod", "pod replaced", "workload", "failed lookups", "recovered",
+}
+
+// clientColumns is how many of them go into the first table. As one table, they would not fit 100 columns.
+const clientColumns = 8
 
 // renderDrill prints a row for each scenario, then the details of each, then the verdict.
 func renderDrill(out io.Writer, r drill.Report) error {
 	fmt.Fprintln(out)
 	w := tabwriter.NewWriter(out, 0, 0, 2, ' ', 0)
-	fmt.Fprintln(w, strings.ToUpper(strings.Join(drillHead, "\t")))
+	rows := [][]string{strings.Split(strings.ToUpper(strings.Join(drillHead, "\t")), "\t")}
 	for _, s := range r.Scenarios {
-		fmt.Fprintln(w, strings.Join(drillRow(s), "\t"))
+		rows = append(rows, drillRow(s))
 	}
+	var clients, cluster string
+	for _, row := range rows {
+		clients += strings.Join(row[:clientColumns], "\t") + "\n"
+		cluster += row[0] + "\t" + strings.Join(row[clientColumns:], "\t") + "\n"
+	}
+	_, _ = io.WriteString(w, clients+"\n"+cluster) // Flush reports a failure
 	if err := w.Flush(); err != nil {
 		return err
 	}
@@ -56,7 +68,7 @@ func renderDrill(out io.Writer, r drill.Report) error {
 func drillRow(s drill.Result) []string {
 	if s.Verdict == drill.LeftOut {
 		row := slices.Repeat([]string{"-"}, len(drillHead))
-		row[0], row[len(row)-1] = s.Scenario, string(s.Verdict)
+		row[0], row[1] = s.Scenario, string(s.Verdict)
 		return row
 	}
 	var writes, reads, gaps []string
@@ -75,10 +87,10 @@ func drillRow(s drill.Result) []string {
 	if s.Moved > 0 {
 		moved = drillTime(s.Moved)
 	}
-	return []string{s.Scenario, s.Host, strings.Join(writes, " / "), strings.Join(reads, " / "), strings.Join(gaps, " / "),
-		moved, taken, podTime(s.Workload, func(w *drill.Workload) *units.Seconds { return w.Scheduled }),
+	return []string{s.Scenario, string(s.Verdict), s.Host, strings.Join(writes, " / "), strings.Join(reads, " / "), strings.Join(gaps, " / "),
+		moved, fmt.Sprint(s.Lost()), taken, podTime(s.Workload, func(w *drill.Workload) *units.Seconds { return w.Scheduled }),
 		podTime(s.Workload, func(w *drill.Workload) *units.Seconds { return w.Replaced }), workloadCell(s.Workload), lookupsCell(s.Lookups),
-		drillTime(s.Recovered), fmt.Sprint(s.Lost()), string(s.Verdict)}
+		drillTime(s.Recovered)}
 }
 
 // podTime formats one of a workload's pod start times.

@@ -33,9 +33,11 @@ func DrillPage(out io.Writer, r drill.Report, version string) error {
 		Took    units.Seconds
 		Version string
 		Charts  []drillChart
+		HasURLs bool
 	}{Report: r, Head: drillHead, Took: units.Seconds(r.Ended.Sub(r.Began)), Version: version}
 	for _, s := range r.Scenarios {
 		page.Charts = append(page.Charts, chartOf(s))
+		page.HasURLs = page.HasURLs || len(s.URLs) > 0
 	}
 	return drillTemplate.Execute(out, page)
 }

@@ -49,6 +49,7 @@ func drilled() drill.Report {
 	r.Scenarios[0].Workload = &drill.Workload{Requests: 412, Scheduled: &pod, Replaced: &replaced}
 	r.Scenarios[1].Workload = &drill.Workload{Requests: 702, Failed: 2, Late: 1, Slowest: replaced, Replaced: &replaced}
 	r.Scenarios[1].Lookups = []drill.Lookups{{Node: "cp-3", From: drill.FromPod, Total: 400}, {Node: "w-1", From: drill.FromHost, Total: 90, Failed: 31, Slowest: pod}}
+	r.Scenarios[1].URLs = []drill.Fetches{{URL: "https://shop.example.com/health", Requests: 290, Failed: 8, Gap: pod, LastFailure: "503"}}
 	r.Conclude()
 	return r
 }

@@ -24,7 +24,13 @@ func writeStatusJSON(out io.Writer, st status.Status, oneLine bool) error {
 	return enc.Encode(st)
 }
 
+// renderStatus prints everything. If the cluster does not pass, the verdict and the causes come first.
 func renderStatus(out io.Writer, st status.Status) error {
+	if st.State != quorum.Pass {
+		_, _ = fmt.Fprintln(out, headline(st))
+		renderProblems(out, st)
+		_, _ = fmt.Fprintln(out)
+	}
 	if err := quorum.Render(out, st.Quorum, nil); err != nil {
 		return err
 	}
@@ -62,7 +68,9 @@ func renderStatus(out io.Writer, st status.Status) error {
 	}
 	renderList(out, "moved aside", movedAsideLines(st.MovedAside))
 	renderList(out, "warnings", nonQuorumWarnings(st))
-	renderProblems(out, st)
+	if len(st.Causes) > 0 {
+		renderList(out, "symptoms", st.Problems)
+	}
 	_, err := fmt.Fprintf(out, "\n%s  (%s)\n", st.State, st.Took)
 	return err
 }

@@ -19,7 +19,7 @@ import (
 const (
 	briefColumns      = 100
 	briefHostRows     = 8 // with more hosts, those of one role and version share a row
-	briefWarningLines = 4
+	briefLines = 23 // the last row is the prompt's
 )
 
 // renderBrief sums up a cluster that passes. It leaves out the columns that can only say "ok".
@@ -36,13 +36,13 @@ func renderBrief(out io.Writer, st status.Status) error {
 	if err := w.Flush(); err != nil {
 		return err
 	}
-	b.WriteString(briefWarnings(st.Warnings))
-	fmt.Fprintf(&b, "\n%s  (%s)  -o wide shows every table\n", st.State, st.Took)
-	var text string
+	tables := []string{""}
 	for line := range strings.Lines(b.String()) {
-		text += ansi.Truncate(strings.TrimRight(line, " \n"), briefColumns, "...") + "\n"
+		tables = append(tables, ansi.Truncate(strings.TrimRight(line, " \n"), briefColumns, "..."))
 	}
-	_, err := io.WriteString(out, text)
+	verdict := []string{fmt.Sprintf("%s  (%s)  -o wide shows every table", st.State, st.Took)}
+	lines := slices.Concat(verdict, briefWarnings(st, len(verdict)+len(tables)), tables)
+	_, err := io.WriteString(out, strings.Join(lines, "\n")+"\n")
 	return err
 }
 
@@ -112,26 +112,3 @@ func briefRow(st status.Status, hosts []facts.Host) string {
 	return strings.Join([]string{worst.Name, string(worst.Role), format.OrDash(worst.Version), uptime(worst), fullest(worst), expires}, "\t")
 }
 
-// briefWarnings shows as many whole warnings as fit, and at least one. It counts the others.
-func briefWarnings(warnings []string) string {
-	if len(warnings) == 0 {
-		return ""
-	}
-	var lines []string
-	shown := 0
-	for _, warning := range warnings {
-		wrapped := strings.Split(ansi.Wrap(warning, briefColumns-4, ""), "\n")
-		if shown > 0 && len(lines)+len(wrapped) > briefWarningLines {
-			break
-		}
-		lines, shown = append(lines, "  "+wrapped[0]), shown+1
-		for _, rest := range wrapped[1:] {
-			lines = append(lines, "    "+rest)
-		}
-	}
-	title := "warnings:"
-	if shown < len(warnings) {
-		title = fmt.Sprintf("warnings (%d of %d):", shown, len(warnings))
-	}
-	return "\n" + title + "\n" + strings.Join(lines, "\n") + "\n"
-}

@@ -29,7 +29,7 @@ func TestAHealthyStatusFitsOneScreen(t *testing.T) {
 	large.Hosts = slices.Clone(small.Hosts)
 	for i := range 200 {
 		large.Hosts = append(large.Hosts, facts.Host{Name: fmt.Sprint("w-", i+2), Role: inventory.RoleWorker, Version: "v1.36.3"})
-		large.Warnings = append(large.Warnings, fmt.Sprintf("w-%d: %s", i+2, strings.Repeat("a long warning ", 9)))
+		large.Warnings = append(large.Warnings, fmt.Sprintf("w-%d: kind %d of %s", i+2, i%50, strings.Repeat("a long warning ", 9)))
 	}
 	large.Hosts[77].Disks = []facts.Disk{{Path: "/var/lib/kubelet", Used: 0.83}}
 	var all string
@@ -44,7 +44,7 @@ func TestAHealthyStatusFitsOneScreen(t *testing.T) {
 	golden.Check(t, "status-brief.txt", []byte(all))
 }
 
-func TestOnlyAHealthyStatusOnATerminalIsBrief(t *testing.T) {
+func TestOnlyAStatusOnATerminalIsBrief(t *testing.T) {
 	healthy := threeRounds()[0]
 	sick := healthy
 	sick.State = quorum.Degraded
@@ -53,9 +53,9 @@ func TestOnlyAHealthyStatusOnATerminalIsBrief(t *testing.T) {
 	for name, text := range map[string]string{
 		"in a pipe": shownAs(t, healthy, *NewStatusView(&strings.Builder{}, false, false)),
 		"-o wide":   shownAs(t, healthy, wide),
-		"degraded":  shownAs(t, sick, StatusView{brief: true}),
+		"degraded":  shownAs(t, sick, wide),
 	} {
-		if !strings.HasPrefix(text, "QUORUM") {
+		if !strings.Contains(text, "QUORUM  ") || !strings.Contains(text, "OPERATION") {
 			t.Errorf("%s:\n%s", name, text)
 		}
 	}

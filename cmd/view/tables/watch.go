@@ -4,11 +4,13 @@ import (
 	"fmt"
 	"io"
 	"os"
+	"slices"
 	"strings"
 	"time"
 
 	"golang.org/x/term"
 
+	"github.com/ha-install/ha-install/cmd/cli"
 	"github.com/ha-install/ha-install/inventory/redact"
 	"github.com/ha-install/ha-install/provision/etcd/quorum"
 	"github.com/ha-install/ha-install/provision/report/status"
@@ -20,7 +22,7 @@ type StatusView struct {
 	json    bool
 	watch   bool
 	inPlace bool
-	brief   bool // a cluster that passes gets one screen
+	brief   bool // one screen, in the place of all tables
 	size    func() (width, height int)
 	before  *status.Status
 	// recent holds the latest changes, newest last, so that they survive a redraw.
@@ -67,8 +69,10 @@ func (v *StatusView) Show(st status.Status) error {
 	render := renderStatus
 	if v.brief && st.State == quorum.Pass {
 		render = renderBrief
+	} else if v.brief {
+		render = renderAnswer
 	}
-	if err := render(&b, st); err != nil {
+	if err := render(&b, v.withHints(st)); err != nil {
 		return err
 	}
 	if st.Unapplied != "" {
@@ -83,6 +87,17 @@ func (v *StatusView) Show(st status.Status) error {
 	}
 	_, err := io.WriteString(v.out, b.String())
 	return err
+}
+
+// withHints gives the sentences their final length, before they are wrapped.
+func (v *StatusView) withHints(st status.Status) status.Status {
+	st.Problems, st.Warnings, st.Quorum.Warnings = slices.Clone(st.Problems), slices.Clone(st.Warnings), slices.Clone(st.Quorum.Warnings)
+	for _, sentences := range [][]string{st.Problems, st.Warnings, st.Quorum.Warnings} {
+		for i, text := range sentences {
+			sentences[i] = cli.WithHints(v.out, text)
+		}
+	}
+	return st
 }
 
 func changesText(changes []status.Change) string {

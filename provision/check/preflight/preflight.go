@@ -63,6 +63,7 @@ func Run(ctx context.Context, c *inventory.Cluster, hosts map[string]host.Reader
 	_ = g.Wait() // as above
 	findings = slices.Concat(findings, roundTrips, overIPv6, sources, checkIPv6VIP(ctx, c, all, hosts), decideOwnPodNetwork(all))
 	findings = append(findings, decideRouterID(c, all, carried)...)
+	findings = append(findings, decideVIPHolders(c, all, &opt)...)
 	findings = append(findings, decideEndpoint(c, all, endpoint)...)
 	findings = append(findings, probeDisks(ctx, all, &opt)...)
 	spareRunningClusters(findings, all)

@@ -147,6 +147,22 @@ func decideRouterID(c *inventory.Cluster, all []checkedHost, list []vrrpCapture)
 	return out
 }
 
+// decideVIPHolders finds balancers that do not hear each other. Only a look at the whole cluster fails for it,
+// because apply may be the repair.
+func decideVIPHolders(c *inventory.Cluster, all []checkedHost, opt *Options) []Finding {
+	var holders []string
+	for _, s := range all {
+		if managed(c) && slices.Contains(inventory.HostNames(c.Balancers()), s.host.Name) && s.facts.Has(vip(c)) {
+			holders = append(holders, s.host.Name)
+		}
+	}
+	if len(holders) < 2 || !opt.ListenAlways {
+		return nil
+	}
+	return findingsFor(holders[0], CheckVirtualRouterID, fail(strings.Join(holders, " and ")+" hold the VIP at once",
+		"balancers that hear each other's VRRP adverts", "let IP protocol 112 (VRRP) pass between them, in their firewalls and in the network"))
+}
+
 func foreignAdverts(c *inventory.Cluster, all []checkedHost, h vrrpCapture) []verdict {
 	id := c.Spec.LoadBalancer.VirtualRouterID
 	var missing *host.RunError

@@ -229,3 +229,23 @@ for my $protocol (253, 112) {
 		t.Errorf("heard %+v, %v, want one advert of ID 51\n%s%s", h.adverts, err, &out, &complaints)
 	}
 }
+
+func TestTwoHoldersOfTheVIPAreFound(t *testing.T) {
+	for holders, want := range map[string]string{"lb-1": "", "lb-1 lb-2": "VirtualRouterID error"} {
+		c := testCluster()
+		var all []checkedHost
+		for _, h := range c.Spec.Hosts {
+			s := checkedHost{cluster: c, host: h, facts: healthy(h)}
+			if strings.Contains(holders, h.Name) {
+				s.facts.Addresses = append(s.facts.Addresses, hostfacts.Address{Interface: "eth0", Prefix: netip.PrefixFrom(vip(c), 32)})
+			}
+			all = append(all, s)
+		}
+		if got := problems(decideVIPHolders(c, all, &Options{ListenAlways: true})); got != want {
+			t.Errorf("%s: got %q, want %q", holders, got, want)
+		}
+		if got := decideVIPHolders(c, all, &Options{}); len(got) > 0 {
+			t.Errorf("%s: apply would stop at %v", holders, got)
+		}
+	}
+}

@@ -81,7 +81,7 @@ type Issued struct {
 
 // ForUser has the cluster sign a user certificate through the first ready API
 // server. It then checks from that master that the endpoint authenticates the user. It
-// changes no host and needs no lock: it only creates a temporary signing request.
+// changes no host and needs no lock: it only creates a temporary signing request, and adds to the ledger.
 func ForUser(ctx context.Context, s *session.Session, user string, groups []string, ttl time.Duration) (Issued, error) {
 	var seen []error
 	for _, ih := range s.Cluster.ControlPlanes() {
@@ -111,6 +111,9 @@ func issueKubeconfig(ctx context.Context, s *session.Session, ih inventory.Host,
 	}
 	if err := verifyIdentity(ctx, s, h, issued.Config, user, groups); err != nil {
 		return Issued{}, fmt.Errorf("discarded the signed certificate of %s: %w; check the endpoint with `ha-install status INVENTORY`", user, err)
+	}
+	if err := record(ctx, client, cert, s.Operation.Operator); err != nil {
+		return Issued{}, fmt.Errorf("discarded the signed certificate of %s, because the cluster did not record it: %w", user, err)
 	}
 	leadToMasters(issued.Config, s.Cluster, ih)
 	return issued, nil

@@ -109,6 +109,15 @@ func TestUserKubeconfigIsKnownAtTheEndpoint(t *testing.T) {
 				if left := w.API.Names("certificatesigningrequests"); len(left) > 0 {
 					t.Errorf("requests are left: %q", left)
 				}
+				s.Operation.Operator = "ops@laptop"
+				if _, err := kubeconfig.ForUser(t.Context(), s, "joe", nil, time.Hour); err != nil {
+					t.Fatal(err)
+				}
+				all, err := kubeconfig.Certificates(t.Context(), s)
+				if err != nil || len(all) != 2 || all[0].User != "joe" || all[0].By != "ops@laptop" ||
+					len(all[1].Groups) != 2 || !all[1].NotAfter.Equal(issued.NotAfter) {
+					t.Errorf("the ledger has %+v, %v", all, err)
+				}
 				key := string(issued.Config.AuthInfos[at.AuthInfo].ClientKeyData)
 				if key == "" || strings.Contains(w.Snapshot(nil), strings.Split(key, "\n")[1]) {
 					t.Error("the key is on a host")

@@ -143,3 +143,19 @@ func TestTheFirstVersionOpens(t *testing.T) {
 		}
 	}
 }
+
+func TestADestinationIsKept(t *testing.T) {
+	const to = "sftp://backup@vault.example.com/prod"
+	c := clusters.Prod()
+	c.Spec.Backup.Copies = []inventory.BackupCopy{{To: to}}
+	now, former := DocumentOf(c), DocumentOf(c)
+	objects(object(former.spec()["backup"])["copies"])[0]["to"] = sumOf(to)
+	stored := (*Record)(nil).Then(former, Run{}, "")
+	if !stored.Has(now) {
+		t.Error("a record that withholds the destination counts as that of another inventory")
+	}
+	printed, lacks, err := stored.Then(now, Run{}, "").Inventory.YAML()
+	if err != nil || len(lacks) > 0 || !strings.Contains(string(printed), to) {
+		t.Errorf("it lacks %q, %v:\n%s", lacks, err, printed)
+	}
+}

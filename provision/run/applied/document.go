@@ -144,6 +144,7 @@ func (d Document) comparable() map[string]any {
 	c := decoded(d)
 	c.Settle()
 	spec := c.spec()
+	sumDestinations(spec)
 	versions := object(spec["software"])["versions"]
 	for _, own := range []string{"ssh", "pki", "software"} {
 		delete(spec, own)

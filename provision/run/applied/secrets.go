@@ -20,6 +20,8 @@ var (
 	secretName = regexp.MustCompile(`(?i)(password|passwd|secret|token|auth|headers?|envs?|key_?data)$`)
 	// secretURL matches a URL with a login or a query.
 	secretURL = regexp.MustCompile(`://[^/\s]*@|://\S*\?`)
+	// destination matches the URL of the backups' copies. A valid one names a user at most, and a restore needs it.
+	destination = regexp.MustCompile(`^spec\.backup\.copies\[\d+\]\.to$`)
 )
 
 // withhold replaces the values of charts as a whole, because any of them may be a password. The
@@ -36,12 +38,24 @@ func withhold(spec map[string]any) {
 		if flag, named := parent["name"].(string); named && name == "value" {
 			name = flag
 		}
+		if destination.MatchString(path) {
+			return v
+		}
 		_, isBool := v.(bool)
 		if isText && secretURL.MatchString(text) || isRaw(path) && !isBool && secretName.MatchString(name) {
 			return sumOf(v)
 		}
 		return v
 	})
+}
+
+// sumDestinations gives the destinations the form in which earlier records have them in their digests.
+func sumDestinations(spec map[string]any) {
+	for _, place := range objects(object(spec["backup"])["copies"]) {
+		if to, _ := place["to"].(string); secretURL.MatchString(to) {
+			place["to"] = sumOf(to)
+		}
+	}
 }
 
 func sumOf(v any) string {

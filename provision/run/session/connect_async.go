@@ -43,7 +43,7 @@ func ConnectWithin(ctx context.Context, c *inventory.Cluster, baseDir string, di
 	least := timing.MinConnectWait // a dead host must not hold a large cluster up
 	s.logins = logins{link: timing.LinkOf(ctx), fixed: budget > 0, ended: make(chan struct{})}
 	if budget > 0 {
-		s.timeoutScale = float64(budget) / float64(timing.StatusBudget)
+		s.SetStatusBudget(budget)
 		least = s.ScaleTimeout(least)
 	}
 	began := time.Now()
@@ -62,6 +62,11 @@ func ConnectWithin(ctx context.Context, c *inventory.Cluster, baseDir string, di
 		<-s.logins.ended // bounded by the connection deadline
 	}
 	return s
+}
+
+// SetStatusBudget scales all host timeouts of a status by budget / timing.StatusBudget.
+func (s *Session) SetStatusBudget(budget time.Duration) {
+	s.timeoutScale = float64(budget) / float64(timing.StatusBudget)
 }
 
 // ScaleTimeout scales a host timeout to the session's status budget.

@@ -1,6 +1,7 @@
 package session
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -54,6 +55,7 @@ type Session struct {
 	byHostname map[string]string       // masters by their OS hostname, filled on demand
 	leftOut    map[string]error        // workers that the workflow goes on without; replaced, never changed
 	maxLeftOut int
+	omitted    map[string]string // why a subset lacks hosts of the inventory; never changed
 
 	// State for connecting in the background, during which mu guards all maps.
 	dial         Dial
@@ -148,7 +150,7 @@ func (s *Session) Host(name string) (host.Host, error) {
 	if err := s.down[name]; err != nil {
 		return nil, err
 	}
-	return nil, fmt.Errorf("%s: not in the inventory", name)
+	return nil, fmt.Errorf("%s: %s", name, cmp.Or(s.omitted[name], "not in the inventory"))
 }
 
 // Connected returns the hosts that are connected, in the inventory's order.

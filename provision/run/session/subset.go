@@ -2,6 +2,7 @@ package session
 
 import (
 	"errors"
+	"maps"
 	"slices"
 	"time"
 
@@ -27,7 +28,14 @@ func (s *Session) only(keep func(inventory.Host) bool, lost ...inventory.Host) *
 	subset.Log, subset.logins.link, subset.logins.at = s.Log, s.logins.stretch(), time.Now()
 	subset.endpointChange, subset.admission, subset.silent = s.endpointChange, s.admission, s.silent
 	s.mu.Lock()
-	subset.leftOut = s.leftOut
+	subset.leftOut, subset.omitted = s.leftOut, map[string]string{}
+	maps.Copy(subset.omitted, s.omitted)
+	for _, ih := range inventory.NotIn(&c, s.Cluster.Spec.Hosts) {
+		subset.omitted[ih.Name] = "it takes no part in this run"
+		if s.down[ih.Name] != nil {
+			subset.omitted[ih.Name] = "it cannot be reached"
+		}
+	}
 	for _, ih := range c.Spec.Hosts {
 		if h := s.hosts[ih.Name]; h != nil {
 			subset.hosts[ih.Name] = h

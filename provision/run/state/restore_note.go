@@ -66,6 +66,22 @@ type Loss struct {
 	Revisions int64 `json:"revisions"`
 }
 
+// SurvivorLoss is what a recovery from a survivor discards.
+const SurvivorLoss = "nothing that the survivor knows to be committed. " +
+	"If another master was the etcd leader, writes acknowledged in the last heartbeat (0.1 s) may be missing. " +
+	"If the survivor went offline before the others, all later writes are missing"
+
+// FromSurvivor reports whether the data is that of a member, and not that of a backup.
+func (n RestoreNote) FromSurvivor() bool { return n.Way == "survivor" }
+
+// LossText says what the restore discards. A plan and the end of its run use the same words.
+func (n RestoreNote) LossText() string {
+	if n.FromSurvivor() {
+		return SurvivorLoss
+	}
+	return n.Loss.String()
+}
+
 // Includes reports whether a master takes part in this restore.
 func (n RestoreNote) Includes(ih inventory.Host) bool {
 	return slices.Contains(strings.Split(n.Cluster, ","), ih.Name+"="+layout.PeerURL(ih))

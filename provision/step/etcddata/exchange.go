@@ -70,9 +70,9 @@ func (r *Rebuild) Stop(ih inventory.Host) phase.Phase {
 		Do:   func(ctx context.Context) error { return r.stopControlPlane(ctx, ih) },
 		Gate: []phase.Check{r.oldIsStopped(ih)},
 		Explain: phase.Explains(phase.Change{
-			Kind: phase.ChangeRun,
+			Kind: phase.ChangeRestart,
 			Name: "kubelet, API server, controller-manager, scheduler, etcd",
-			Text: "stopped, and kept from coming back; pods go on",
+			Text: "stopped until etcd has its new data; pods go on",
 		}),
 	}
 }

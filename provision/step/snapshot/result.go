@@ -23,7 +23,7 @@ func (b Result) String() string {
 		role = "leader"
 	}
 	if !m.Quorum {
-		label += ", WITHOUT QUORUM"
+		label = "taken WITHOUT QUORUM"
 	}
 	text := fmt.Sprintf("backup    %s\nsnapshot  %s, revision %d, %d keys, from %s (%s), %s", b.Path, units.Bytes(m.Snapshot.Bytes), m.Snapshot.Revision, m.Snapshot.Keys, m.From, role, label)
 	if h := m.Snapshot.Hash; h != nil {

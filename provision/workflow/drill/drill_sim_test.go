@@ -10,6 +10,7 @@ import (
 
 	"github.com/ha-install/ha-install/inventory"
 	"github.com/ha-install/ha-install/provision/base/phase"
+	"github.com/ha-install/ha-install/provision/run/session"
 	"github.com/ha-install/ha-install/provision/workflow/drill"
 	"github.com/ha-install/ha-install/test/fake/kubeapi"
 	"github.com/ha-install/ha-install/test/fake/sim"
@@ -229,4 +230,24 @@ func TestDrillEndsAtASafePoint(t *testing.T) {
 			})
 		})
 	}
+}
+
+func TestAReportFollowsEachScenario(t *testing.T) {
+	t.Parallel()
+	c, dirs := clusters.Prod(), scenario.BaseDirs(t)
+	start := scenario.InstalledState(t, c, c)
+	fakeclock.Run(t, func(t *testing.T) {
+		w := start.World(t, c)
+		w.Slow = true
+		ctx, kill := context.WithCancel(w.Begin(t.Context(), nil))
+		defer kill()
+		s := session.Connect(ctx, c, dirs[0], w.Dial)
+		defer s.Close()
+		var left drill.Report
+		o := drill.Options{Thresholds: drill.Defaults(), Rate: 4, Measured: func(r drill.Report) { left = r; kill() }}
+		o.Scenarios, _ = drill.Select([]string{"etcd", "scheduler"})
+		if _, err := drill.Run(ctx, s, o, &phase.Runner{}); err == nil || len(left.Scenarios) != 1 || left.Verdict == drill.Pass {
+			t.Errorf("%v; the report has %d scenarios, and says %s", err, len(left.Scenarios), left.Verdict)
+		}
+	})
 }

@@ -150,6 +150,12 @@ func (d *drillRun) addResult(ctx context.Context, r Result) {
 	}
 	r = d.options.Thresholds.Judge(r)
 	d.report.Scenarios = append(d.report.Scenarios, r)
+	if d.options.Measured != nil {
+		soFar := d.report
+		soFar.Ended, soFar.Error = time.Now().UTC(), "the drill had not ended when this report was written"
+		soFar.Conclude()
+		d.options.Measured(soFar)
+	}
 	text := fmt.Sprintf("%s: %s", r.Scenario, r.Verdict)
 	if len(r.Reasons) > 0 {
 		text += ": " + strings.Join(r.Reasons, "; ")

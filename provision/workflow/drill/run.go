@@ -2,6 +2,8 @@ package drill
 
 import (
 	"context"
+	"fmt"
+	"slices"
 	"time"
 
 	"github.com/ha-install/ha-install/inventory"
@@ -24,6 +26,8 @@ type Options struct {
 	PowerOff, PowerOn func(ctx context.Context, host string) error
 	Rate              int // writes per second per client; 0 uses probe.Config's default
 	URLs              []URL
+	// Measured, if set, gets the report after each scenario, so that a drill that is killed leaves one.
+	Measured func(Report)
 }
 
 // drillRecoveryTimeout limits the recovery after a failure. It is long because a kubelet that lost
@@ -48,12 +52,22 @@ func (d *drillRun) clusterHealthy() phase.Check {
 		if st.State == quorum.Pass {
 			return nil
 		}
-		problems := st.Problems
-		if len(problems) == 0 {
-			problems = st.Quorum.Reasons
-		}
-		return &gate.UnhealthyError{State: st.State, Problems: problems}
+		return &gate.UnhealthyError{State: st.State, Problems: gist(st)}
 	}}
+}
+
+// gist returns the first cause and the first problem. One failure has dozens of symptoms, which status lists.
+func gist(st status.Status) (sentences []string) {
+	if len(st.Causes) > 0 {
+		sentences = append(sentences, st.Causes[0].Text)
+	}
+	switch len(st.Problems) {
+	case 0:
+		return append(sentences, st.Quorum.Reasons...)
+	case 1:
+		return slices.Compact(append(sentences, st.Problems[0]))
+	}
+	return append(sentences, st.Problems[0], fmt.Sprintf("and %d more, which status lists", len(st.Problems)-1))
 }
 
 // facts gathers the current leaders and the VIP holder.

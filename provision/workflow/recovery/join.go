@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"strings"
 
 	"github.com/ha-install/ha-install/inventory"
 	"github.com/ha-install/ha-install/provision/base/failure"
@@ -55,8 +56,15 @@ func (rc *recovery) joinBareMasters(ctx context.Context, run *phase.Runner) erro
 	case !rc.way.rebuilds() && (rc.note == nil || !rc.note.Done):
 		return run.Run(ctx, node.ReportMissing(gone, "The cluster is unchanged, and they are still members.\n"+offlineMemberAdvice(gone[0])))
 	}
-	return run.Run(ctx, node.ReportMissing(gone, fmt.Sprintf("The cluster has %d of %d masters. Reinstall the missing hosts, then join them with ha-install apply INVENTORY.\nA host that returns with its old data cannot rejoin: ha-install recover INVENTORY moves that data aside and joins it",
-		len(rc.facts.masters)-len(gone), len(rc.facts.masters))))
+	return run.Run(ctx, node.ReportMissing(gone, rejoinAdvice(gone, len(rc.facts.masters))))
+}
+
+// rejoinAdvice says how a rebuilt cluster gets its missing masters back.
+func rejoinAdvice(gone []string, masters int) string {
+	return fmt.Sprintf("The cluster has %d of %d masters.\n", masters-len(gone), masters) +
+		"When the others are back, reinstalled or with their old data, join them: ha-install recover INVENTORY\n" +
+		"If they are gone for good, list new masters in their place, and run: kubectl delete node " + strings.Join(gone, " ") +
+		" && ha-install apply INVENTORY"
 }
 
 // join runs the stages of apply.
@@ -92,7 +100,7 @@ func (rc *recovery) hasBalancer() bool {
 func (rc *recovery) requireBalancers() error {
 	for _, ih := range rc.fullInventory.Balancers() {
 		if _, here := rc.Cluster.HostByName(ih.Name); !here {
-			text := "the balancer " + ih.Name + " cannot be reached: masters cannot join without it\nrun: bring it back, then ha-install apply INVENTORY"
+			text := "the balancer " + ih.Name + " cannot be reached: masters cannot join without it\nrun: bring it back, then ha-install recover INVENTORY"
 			if ih.Role == inventory.RoleControlPlane {
 				text += ". If it is lost for good: ha-install replace --with NEWHOST INVENTORY " + ih.Name
 			}

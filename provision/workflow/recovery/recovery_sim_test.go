@@ -298,3 +298,26 @@ func TestRecoverStartsAStoppedSurvivor(t *testing.T) {
 		}
 	})
 }
+
+func TestTheEndOfARecoveryAgreesWithItsPlan(t *testing.T) {
+	t.Parallel()
+	c, dirs := clusters.Prod(), scenario.BaseDirs(t)
+	start := twoLost(t, c, dirs[0])
+	fakeclock.Run(t, func(t *testing.T) {
+		w := start.World(t, c)
+		var said string
+		say := func(e phase.Event) { said += e.Message + "\n" }
+		dial := scenario.DialOnlyMasters(w, "cp-1")
+		if _, err := scenario.RecoverAll(t.Context(), w, scenario.WithoutCA(c), dirs[0], dial, scenario.OnlyCP1Survives, nil, say); err != nil {
+			t.Fatal(err)
+		}
+		for text, want := range map[string]bool{
+			"lost      nothing that the survivor knows": true, "join them: ha-install recover INVENTORY": true,
+			"cannot be known": false, "not in the inventory": false, "NO QUORUM, WITHOUT": false, "next      ha-install apply": false,
+		} {
+			if strings.Contains(said, text) != want {
+				t.Errorf("%q is there: %t\n%s", text, !want, said)
+			}
+		}
+	})
+}

@@ -11,6 +11,7 @@ import (
 	"github.com/ha-install/ha-install/inventory"
 	"github.com/ha-install/ha-install/provision/base/phase"
 	"github.com/ha-install/ha-install/provision/base/units"
+	"github.com/ha-install/ha-install/provision/run/state"
 	"github.com/ha-install/ha-install/provision/step/etcddata"
 	"github.com/ha-install/ha-install/provision/step/snapshot"
 )
@@ -39,7 +40,7 @@ func (rc *recovery) summary() string {
 	fmt.Fprintf(&b, "way      %s: %s", cmp.Or(string(rc.way), "none"), rc.why)
 	switch rc.way {
 	case WaySurvivor:
-		b.WriteString("\nlost     nothing that the survivor knows to be committed. If another master was the etcd leader, writes acknowledged in the last heartbeat (0.1 s) may be missing. If the survivor went offline before the others, all later writes are missing")
+		b.WriteString("\nlost     " + state.SurvivorLoss)
 		if len(rc.unresponsive()) > 0 {
 			b.WriteString("\n         A restarted etcd does not answer. Recovery uses its whole log, so unacknowledged writes may be applied too")
 		}

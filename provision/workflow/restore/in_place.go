@@ -198,7 +198,7 @@ func (r *InPlace) summary() string {
 	case r.Resumed:
 		fmt.Fprintf(&b, "\nresumes  the run that %s started at %s", r.Note.By, r.Note.Began.Format(time.DateTime+"Z"))
 	}
-	fmt.Fprintf(&b, "\nlost     %s", r.Note.Loss)
+	fmt.Fprintf(&b, "\nlost     %s", r.Note.LossText())
 	if r.objects != nil {
 		b.WriteString("\n" + rollback.Text(*r.objects))
 	}

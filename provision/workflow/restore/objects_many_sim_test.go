@@ -63,7 +63,11 @@ func TestManyObjectsKeepTheOrderOfTheirKinds(t *testing.T) {
 					w.API.Fail("POST configmaps", 403)
 					want = 0
 				}
-				_, _, err := scenario.RunWorkflow(t.Context(), w, c, restore.Objects(o), nil)
+				_, said, err := scenario.RunWorkflow(t.Context(), w, c, restore.Objects(o), nil)
+				made := 1 + want + strings.Count(fmt.Sprint(w.API.Names("configmaps")), "shop/")
+				if named := strings.Count(fmt.Sprint(said), "created "); named != made {
+					t.Errorf("the run names %d of %d objects", named, made)
+				}
 				if got := strings.Count(fmt.Sprint(w.API.Names("statefulsets")), "shop/"); got != want || (err != nil) != rejects {
 					t.Errorf("%d workloads, %v", got, err)
 				}

@@ -8,6 +8,7 @@ import (
 	"maps"
 	"slices"
 	"strings"
+	"sync"
 	"sync/atomic"
 
 	corev1 "k8s.io/api/core/v1"
@@ -167,6 +168,7 @@ func (r *objectRestore) write() phase.Phase {
 // writeKind returns the errors of its objects, and whether the later kinds must wait.
 func (r *objectRestore) writeKind(ctx context.Context, writes []objectWrite) (rejected []error, stop bool) {
 	var stopped atomic.Bool
+	var written sync.Map
 	rejected, _ = parallel.Try(objectsAtOnce, writes, func(w objectWrite) (rejection, _ error) {
 		if stopped.Load() {
 			return nil, nil
@@ -174,6 +176,7 @@ func (r *objectRestore) writeKind(ctx context.Context, writes []objectWrite) (re
 		err := r.whileSettling(ctx, w.String(), func(ctx context.Context) error { return r.put(ctx, w) })
 		if err == nil {
 			phase.Say(ctx, w.String())
+			written.Store(w.String(), true)
 			return nil, nil
 		}
 		// Workloads must not start without their data, or outside their policies.
@@ -182,7 +185,23 @@ func (r *objectRestore) writeKind(ctx context.Context, writes []objectWrite) (re
 		}
 		return fmt.Errorf("%s: %w", w, err), nil
 	})
+	tellWritten(ctx, writes, &written)
 	return slices.DeleteFunc(rejected, func(err error) bool { return err == nil }), stopped.Load()
+}
+
+// tellWritten names the objects in the output and in the journal, a line for each.
+func tellWritten(ctx context.Context, writes []objectWrite, written *sync.Map) {
+	var lines []string
+	for _, w := range writes {
+		if _, done := written.Load(w.String()); done && w.replaces == nil {
+			lines = append(lines, "created "+w.String())
+		} else if done {
+			lines = append(lines, "replaced "+w.String())
+		}
+	}
+	for some := range slices.Chunk(lines, objectsAtOnce) { // a journal's line must stay small
+		phase.Tell(ctx, strings.Join(some, "\n"))
+	}
 }
 
 func (r *objectRestore) put(ctx context.Context, w objectWrite) error {

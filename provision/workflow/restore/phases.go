@@ -131,7 +131,8 @@ func (r *InPlace) report() phase.Phase {
 	return phase.Phase{Name: "report", Gate: []phase.Check{{Name: "the report", Run: func(ctx context.Context) error {
 		n := r.Note
 		var b strings.Builder
-		fmt.Fprintf(&b, "restored  %s\nlost      %s\netcd      cluster %s, previously %s; revisions continue above %d", r.Source.Dir, n.Loss, n.After, clusterIDOrUnknown(n.Before), r.Source.Manifest.Snapshot.Revision+n.Bump)
+		fmt.Fprintf(&b, "restored  %s\nlost      %s\netcd      cluster %s, previously %s; revisions continue above %d", r.Source.Dir, n.LossText(), n.After,
+			clusterIDOrUnknown(n.Before), r.Source.Manifest.Snapshot.Revision+n.Bump)
 		fmt.Fprintf(&b, "\nkept      on each master: %s.ha-install-*; delete it when you no longer need it", layout.EtcdMemberDir)
 		for _, name := range r.Skipped {
 			if ih, _ := r.FullCluster.HostByName(name); ih.Role != inventory.RoleWorker {
@@ -158,7 +159,12 @@ func (r *InPlace) report() phase.Phase {
 		if r.fromOtherVersion() {
 			b.WriteString("\nnext      ha-install upgrade INVENTORY: CoreDNS, kube-proxy and kubeadm's ConfigMaps have the backup's version")
 		}
-		b.WriteString("\nnext      ha-install apply INVENTORY, which applies the inventory to Nodes that are missing from the backup")
+		if !n.FromSurvivor() { // a survivor has all Nodes
+			b.WriteString("\nnext      ha-install apply INVENTORY, which applies the inventory to Nodes that are missing from the backup")
+			if len(r.Lost) > 0 {
+				b.WriteString(";\n          run it only after " + strings.Join(r.Lost, ", ") + " have joined again, or have left the inventory")
+			}
+		}
 		phase.TellData(ctx, b.String(), phase.Data{"restore": n})
 		return nil
 	}}}}

@@ -59,6 +59,8 @@ type Seen struct {
 	Gates, Failures                  int
 	Drilled                          []Drilled
 	Charts                           []Chart
+	CutOff int // cells of a drill's table that only scrolling shows
+	URLs []string
 	PageWidth, WindowWidth           float64 // a page that is wider has to be scrolled sideways
 
 	Requests   []string // other than for the page itself
@@ -91,6 +93,8 @@ const look = `(() => {
 				Outside: [...s.querySelectorAll("polyline, rect, line, text")].map((e) => e.getBoundingClientRect()).filter((e) =>
 					e.left < at.left - 2 || e.right > at.right + 2 || e.top < at.top - 2 || e.bottom > at.bottom + 2).length};
 		}),
+		CutOff: all("#scenarios td").filter((c) => c.getBoundingClientRect().right > c.closest(".scroll").getBoundingClientRect().right + 1).length,
+		URLs: all("#urls td:nth-child(2)").map((c) => c.textContent),
 		Gates: all(".gate").length, Failures: all("#failures article").length,
 		PageWidth: Math.max(document.documentElement.scrollWidth, document.body.scrollWidth), WindowWidth: document.documentElement.clientWidth,
 	};

@@ -2,6 +2,7 @@ package browser
 
 import (
 	"fmt"
+	"slices"
 
 	"github.com/ha-install/ha-install/provision/workflow/drill"
 )
@@ -16,6 +17,15 @@ func CompareDrill(seen Seen, r drill.Report) []string {
 	if len(seen.Drilled) != len(r.Scenarios) {
 		say("%d rows for %d scenarios", len(seen.Drilled), len(r.Scenarios))
 		return bad
+	}
+	var urls []string
+	for _, s := range r.Scenarios {
+		for _, f := range s.URLs {
+			urls = append(urls, f.URL)
+		}
+	}
+	if !slices.Equal(seen.URLs, urls) {
+		say("the table has the URLs %q, the drill %q", seen.URLs, urls)
 	}
 	charts := seen.Charts
 	for i, s := range r.Scenarios {

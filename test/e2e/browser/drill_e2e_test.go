@@ -33,11 +33,14 @@ func drilled(t *testing.T) drill.Report {
 
 func TestDrillInABrowser(t *testing.T) {
 	r := drilled(t)
-	for name, v := range map[string]View{"wide and light": {Width: 1280}, "wide and dark": {Width: 1280, Dark: true}, "narrow": {Width: 400}} {
+	for name, v := range map[string]View{"wide and light": {Width: 1200}, "wide and dark": {Width: 1280, Dark: true}, "narrow": {Width: 400}} {
 		t.Run(name, func(t *testing.T) {
 			seen := lookAt(t, drillPage, v)
 			for _, bad := range CompareDrill(seen, r) {
 				t.Error(bad)
+			}
+			if v.Width >= 1200 && seen.CutOff > 0 {
+				t.Errorf("%d cells are cut off", seen.CutOff)
 			}
 			checkPage(t, seen)
 		})

@@ -21,7 +21,7 @@ import (
 // Causes explains the problems of a verdict, the likeliest first.
 func Causes(st *facts.Cluster, v judge.Verdict) []facts.Cause {
 	c := diagnosis{st, v}
-	return facts.WithLongerTimeout(c.causes(), st.Limit)
+	return facts.WithLongerTimeout(c.withLostQuorum(c.causes()), st.Limit)
 }
 
 // diagnosis finds the causes in a cluster.

@@ -12,7 +12,7 @@ import (
 type Verdict struct {
 	State       quorum.State
 	Problems    []string // they make the State DEGRADED at least
-	Warnings    []string
+	Warnings    []string // the most harmful first
 	Crossed     []quorum.Crossing
 	Operations  []quorum.Decision
 	Zones       quorum.Zones
@@ -34,7 +34,8 @@ type Verdict struct {
 
 // evaluation collects the verdict.
 type evaluation struct {
-	st *facts.Cluster
+	st    *facts.Cluster
+	harms map[string]harm // of the warnings
 	Verdict
 }
 

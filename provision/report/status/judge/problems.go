@@ -29,7 +29,7 @@ const (
 
 // Cluster judges the facts. It is deterministic.
 func Cluster(st *facts.Cluster) Verdict {
-	c := evaluation{st: st}
+	c := evaluation{st: st, harms: map[string]harm{}}
 	c.Problems = []string{}
 	c.Warnings = append([]string{}, st.Quorum.Warnings...)
 	c.Crossed = append([]quorum.Crossing{}, st.Quorum.Crossed...)
@@ -45,14 +45,12 @@ func Cluster(st *facts.Cluster) Verdict {
 	}
 	c.members()
 	c.alarms()
-	c.etcdVersions()
+	c.risking(losesData, c.etcdVersions)
 	c.clocks()
-	if st.LinkRoundTrip > 0 {
-		c.Warnings = append(c.Warnings, fmt.Sprintf("the link from this machine is slow: a round trip takes %s; this is no fault of the cluster", st.LinkRoundTrip.Duration()))
-	}
+	c.risking(onlySlow, c.slowLink)
 	c.localBalancers()
 	c.endpoint(masters)
-	c.zones()
+	c.risking(endsInOutage, c.zones)
 	if st.DNS != nil {
 		c.Problems, c.Warnings = append(c.Problems, st.DNS.Problems()...), append(c.Warnings, st.DNS.Warnings()...)
 	}
@@ -65,8 +63,8 @@ func Cluster(st *facts.Cluster) Verdict {
 	c.restarts()
 	c.declaration()
 	c.decay()
-	c.backups()
-	c.renewals()
+	c.risking(losesData, c.backups)
+	c.risking(endsInOutage, c.renewals)
 	c.unfinished()
 	c.missedVIP()
 	c.cordons()
@@ -81,12 +79,19 @@ func Cluster(st *facts.Cluster) Verdict {
 	if len(st.Unlisted) > 0 {
 		c.warn("the cluster has Nodes that the inventory lacks, and they were not checked: %s", st.Unlisted)
 	}
+	c.orderWarnings()
 	c.Operations = c.operations()
 	c.State = st.Quorum.State
 	if c.State == quorum.Pass && len(c.Problems) > 0 {
 		c.State = quorum.Degraded
 	}
 	return c.Verdict
+}
+
+func (c *evaluation) slowLink() {
+	if trip := c.st.LinkRoundTrip; trip > 0 {
+		c.warn("the link from this machine is slow: a round trip takes %s; this is no fault of the cluster", trip.Duration())
+	}
 }
 
 func (c *evaluation) members() {
@@ -138,16 +143,11 @@ func (c *evaluation) host(h facts.Host) {
 			c.problem("%s: %s: %s", h.Name, unit, h.Units[unit])
 		}
 	}
-	for _, process := range h.Unloaded {
-		c.warn("%s: %s has not loaded its new certificate, and stops working when the old one expires; run ha-install certs renew INVENTORY", h.Name, process)
-	}
 	c.checkBackend(h)
 	c.certificates(h)
 	c.damagedCertificates(h)
 	c.disks(h)
-	c.spaceForRepairs(h)
-	c.defragmentation(h)
-	c.watcher(h)
+	c.risking(endsInOutage, func() { c.upkeep(h) })
 	c.node(h)
 	for _, file := range h.StrayManifests {
 		c.problem("%s: %s defines a static pod a second time", h.Name, file)
@@ -161,6 +161,16 @@ func (c *evaluation) host(h facts.Host) {
 	if h.Logs.Err != nil {
 		c.warn("%s: could not read its logs, which may name the cause: %s", h.Name, facts.StatusText(h.Logs.Err))
 	}
+}
+
+// upkeep warns of what keeps a host working, and tells if it does not.
+func (c *evaluation) upkeep(h facts.Host) {
+	for _, process := range h.Unloaded {
+		c.warn("%s: %s has not loaded its new certificate, and stops working when the old one expires; run ha-install certs renew INVENTORY", h.Name, process)
+	}
+	c.spaceForRepairs(h)
+	c.defragmentation(h)
+	c.watcher(h)
 }
 
 func (c *evaluation) disks(h facts.Host) {
@@ -323,7 +333,7 @@ func OneVIPText(h facts.Host) string {
 // operations returns which etcd operations are allowed. A certificate about to expire
 // blocks all of them except snapshots and the removal of dead members.
 func (c *evaluation) operations() []quorum.Decision {
-	decisions := quorum.Projections(c.st.Quorum)
+	decisions := withSnapshot(quorum.Projections(c.st.Quorum), c.st.Quorum)
 	for _, h := range c.Expiring {
 		if h.Expires.NotAfter.Sub(c.st.At) >= certificateRefuse {
 			continue

@@ -16,7 +16,7 @@ var harmful = []gatekeeper.State{
 // explain the rest.
 func (c *evaluation) unfinished() {
 	if old := c.st.Found.Superseded; old != nil {
-		c.Warnings = slices.Insert(c.Warnings, 0, old.String())
+		c.risking(misleads, func() { c.warn("%s", old) })
 	}
 	for _, f := range c.st.Found.Findings {
 		if slices.Contains(harmful, f.State) {

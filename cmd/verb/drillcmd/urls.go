@@ -1,4 +1,4 @@
-package verb
+package drillcmd
 
 import (
 	"crypto/x509"

@@ -1,4 +1,5 @@
-package verb
+// Package drillcmd is the verb drill.
+package drillcmd
 
 import (
 	"bytes"
@@ -21,6 +22,7 @@ import (
 	"github.com/ha-install/ha-install/provision/base/units"
 	"github.com/ha-install/ha-install/provision/workflow/drill"
 	"github.com/ha-install/ha-install/provision/workflow/drill/probe"
+	"github.com/ha-install/ha-install/templates/timing"
 )
 
 const drillHelp = `drill tests failover on your running cluster. It injects one failure at a time,
@@ -89,16 +91,19 @@ type drillFlags struct {
 	report    string // path of the HTML report; "" for none
 	off, on   string
 	limits    drill.Thresholds
+	timeout   time.Duration
 	urls      urlFlags
 	verbose   bool
 	dryRun    bool
+	version   string
 }
 
 // The range of --rate. Below it, clients would not finish their first writes in time.
 const minDrillRate, maxDrillRate = 2, probe.DefaultRate
 
-func newDrill() *cobra.Command {
-	flags := drillFlags{limits: drill.Defaults()}
+// New returns the verb. Its report names version as the program's.
+func New(version string) *cobra.Command {
+	flags := drillFlags{limits: drill.Defaults(), version: version}
 	c := cli.InventoryArg(&cobra.Command{
 		Use:   "drill INVENTORY",
 		Short: "Inject failures into a running cluster and measure what clients see",
@@ -115,7 +120,7 @@ func newDrill() *cobra.Command {
 func (f *drillFlags) add(c *cobra.Command) {
 	cli.OutputFlag(c, &f.output, "text", "json")
 	flags := c.Flags()
-	flags.StringVar(&f.report, "report", "", "write an HTML report with charts to this file")
+	flags.StringVar(&f.report, "report", "", "write an HTML report with charts to this file, after each scenario")
 	flags.StringVar(&f.confirm, "confirm", "", "confirm with the cluster's name instead of typing it")
 	flags.StringSliceVar(&f.scenarios, "scenario", nil, "run only these scenarios: "+strings.Join(drill.Choices(), ", "))
 	_ = c.RegisterFlagCompletionFunc("scenario", cobra.FixedCompletions(drill.Choices(), cobra.ShellCompDirectiveNoFileComp)) // cannot fail: the flag exists
@@ -131,6 +136,7 @@ func (f *drillFlags) add(c *cobra.Command) {
 	seconds(&f.limits.Pod, "max-pod", "the longest time until a new or replacement pod runs")
 	seconds(&f.limits.Recovery, "max-recovery", "the longest time from the repair until the cluster is healthy")
 	flags.IntVar(&f.limits.FailedWrites, "max-failed-writes", f.limits.FailedWrites, "the most failed writes per client; -1 for no limit")
+	flags.DurationVar(&f.timeout, "timeout", timing.StatusBudget, "time for each check of the cluster's health, as in status; raise it for busy hosts")
 	f.urls.add(c)
 	cli.DryRunFlag(c, &f.dryRun)
 	flags.BoolVarP(&f.verbose, "verbose", "v", false, "show more detail")
@@ -151,20 +157,13 @@ func (f *drillFlags) run(c *cobra.Command, args []string) error {
 	if f.rate < minDrillRate || f.rate > maxDrillRate {
 		return &exitcode.UsageError{Err: fmt.Errorf("--rate is %d; choose %d to %d writes a second", f.rate, minDrillRate, maxDrillRate)}
 	}
+	if f.timeout < time.Second {
+		return &exitcode.UsageError{Err: fmt.Errorf("--timeout %s: want a second or more", f.timeout)}
+	}
 	options := drill.Options{Scenarios: scenarios, Thresholds: f.limits, Rate: f.rate}
-	if err := f.urls.into(&options); err != nil {
+	options.Measured = func(soFar drill.Report) { _ = f.save(soFar) } // the last save reports a failure
+	if err := cmp.Or(f.urls.into(&options), f.hooksInto(&options)); err != nil {
 		return &exitcode.UsageError{Err: err}
-	}
-	if (f.off == "") != (f.on == "") {
-		return &exitcode.UsageError{Err: errors.New("--power-off-hook and --power-on-hook must be used together")}
-	}
-	if f.off != "" {
-		if options.PowerOff, err = cli.Hook(f.off); err == nil {
-			options.PowerOn, err = cli.Hook(f.on)
-		}
-		if err != nil {
-			return &exitcode.UsageError{Err: err}
-		}
 	}
 	if err := cli.Writable(f.report); err != nil {
 		return &exitcode.UsageError{Err: fmt.Errorf("--report: %w; nothing was changed", err)}
@@ -191,6 +190,20 @@ func (f *drillFlags) run(c *cobra.Command, args []string) error {
 	}
 	if err == nil && report.Verdict == drill.Fail {
 		return &exitcode.ReportedError{Err: exitcode.ErrDrill}
+	}
+	return err
+}
+
+// hooksInto gives the options the operator's power controls.
+func (f *drillFlags) hooksInto(o *drill.Options) (err error) {
+	if (f.off == "") != (f.on == "") {
+		return errors.New("--power-off-hook and --power-on-hook must be used together")
+	}
+	if f.off == "" {
+		return nil
+	}
+	if o.PowerOff, err = cli.Hook(f.off); err == nil {
+		o.PowerOn, err = cli.Hook(f.on)
 	}
 	return err
 }
@@ -228,6 +241,9 @@ func (f *drillFlags) runScenarios(c *cobra.Command, cluster *inventory.Cluster, 
 	}
 	defer s.Close()
 	s.Operator = cli.LocalDialer(c.Context())
+	if c.Flags().Changed("timeout") {
+		s.SetStatusBudget(f.timeout)
+	}
 	return drill.Run(c.Context(), s, o, &phase.Runner{Events: progress.PlainEvents(out, f.verbose), Stop: cli.StopSignal(c.Context())})
 }
 
@@ -236,7 +252,7 @@ func (f *drillFlags) save(r drill.Report) error {
 		return nil
 	}
 	var page bytes.Buffer
-	err := tables.DrillPage(&page, r, Version)
+	err := tables.DrillPage(&page, r, f.version)
 	if err == nil {
 		err = cli.WriteReport(f.report, page.Bytes())
 	}
