@@ -215,7 +215,7 @@ e2e-overdue: go ## The long suites that are most overdue, for MINUTES=120
 	if [ -z "$$due" ]; then echo "No suite is overdue that fits into $(MINUTES) minutes."; else $(MAKE) --no-print-directory e2e-long SUITES="$$due"; fi
 
 .PHONY: evidence
-evidence: go ## Write the manual's table of what is tested from the record of the suites
+evidence: go ## Write test/evidence.md, the table of what is tested, from the record of the suites
 	$(RECORD) page
 
 .PHONY: emulator

@@ -157,7 +157,7 @@ case $absent in " vagrant" | " vagrant-lxc" | " vagrant vagrant-lxc")
 	fi ;;
 esac
 if [ -n "$absent" ]; then
-	echo "not to be had from this machine's distribution:$absent; cmd/docs/limits.md says where the lab runs" >&2
+	echo "not to be had from this machine's distribution:$absent; test/evidence.md says where the lab runs" >&2
 	exit 1
 fi
 # The tests start what they need themselves; a service of the package's own

@@ -23,7 +23,7 @@ func TestTheManualListsEveryMetric(t *testing.T) {
 		slices.Sort(all)
 		return all
 	}
-	written := names(`# TYPE (\w+)`, readPage(t, "metrics/testdata/healthy.prom"))
+	written := names(`# TYPE (\w+)`, readPage(t, "../view/metrics/testdata/healthy.prom"))
 	listed := names("(?m)^\\| `(ha_install_\\w+)` ", readPage(t, "../docs/monitoring.md"))
 	if len(written) == 0 || !slices.Equal(written, listed) {
 		t.Errorf("written: %v\nin docs/monitoring.md: %v", written, listed)

@@ -48,7 +48,7 @@ type result struct {
 	unplugged bool // failovers were measured
 }
 
-// markdown writes the tables for cmd/docs/measured.md.
+// markdown writes the tables for test/times.md.
 func (r result) markdown(w io.Writer) {
 	fmt.Fprintf(w, "Measured on %s: %s; lab of two balancers, three masters and a worker, Kubernetes %s.\n\n", r.at.Format(time.DateOnly), r.machine, r.version)
 	if len(r.pairs) > 0 {

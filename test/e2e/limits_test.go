@@ -13,7 +13,7 @@ import (
 )
 
 // This file has the bounds of the suites, and what they allow for hosts that share one machine.
-// "Conditions" in cmd/docs/measured.md repeats the allowances beside the figures.
+// "Conditions" in test/times.md repeats the allowances beside the figures.
 
 // gapLimit is what a drill promises: the longest time without an acknowledged write that a fault may cost.
 func gapLimit() time.Duration {

@@ -100,8 +100,8 @@ func theManualsAlert(t *testing.T) {
 // theManualsNight runs the commands of recovery.md for two lost masters, on a machine with no software, no
 // mirror and no backup. The second time, the survivor has lost its data too.
 func theManualsNight(t *testing.T) {
-	_, section, _ := strings.Cut(manualFile(t, "recovery.md"), "### Two masters are lost, and the only backups")
-	section, _, _ = strings.Cut(section, "\n## ")
+	_, section, _ := strings.Cut(manualFile(t, "recovery.md"), "## Quorum is lost")
+	section, _, _ = strings.Cut(section, "\n### ")
 	lines := regexp.MustCompile(`(?m)^   ha-install (.*)$`).FindAllStringSubmatch(section, -1)
 	if len(lines) != 3 {
 		t.Fatalf("want three commands in the manual's section: %q", lines)

@@ -7,7 +7,7 @@ import (
 )
 
 // Page has the table of what is tested, in a checkout.
-const Page = "cmd/docs/limits.md"
+const Page = "test/evidence.md"
 
 // emulated are the suites whose hosts have their own kernel.
 var emulated = []string{"machines", "kernel", "defaults", "arm64"}

@@ -110,7 +110,7 @@ func TestEvidence(t *testing.T) {
 	}
 }
 
-func TestTheManualHasTheEvidenceOfTheRecord(t *testing.T) {
+func TestThePageHasTheEvidenceOfTheRecord(t *testing.T) {
 	t.Parallel()
 	runs, err := Read("../../../" + File)
 	page, unread := os.ReadFile("../../../" + Page)
