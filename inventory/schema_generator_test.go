@@ -29,7 +29,9 @@ type object = map[string]any
 // types, and enums from their constants. The comment of an optional field ends with
 // "Default: ...". ha-install explain and the manual's reference read the result.
 func generateSchema() ([]byte, error) {
-	docs, err := readDocs("types.go", "backup.go", "backup_copies.go", "network_policy.go", "authentication.go", "frontends.go", "failover.go", "firewall.go", "egress.go", "adoption.go", "validate_raw.go", "addons.go", "groups.go", "certificates.go", "etcd.go", "families.go", "cilium.go")
+	docs, err := readDocs("types.go", "backup.go", "backup_copies.go", "network_policy.go", "authentication.go", "frontends.go",
+		"failover.go", "firewall.go", "egress.go", "adoption.go", "validate_raw.go", "addons.go", "groups.go", "certificates.go",
+		"etcd.go", "families.go", "cilium.go", "alerts.go", "master_files.go")
 	if err != nil {
 		return nil, fmt.Errorf("schema: read the types' comments: %w", err)
 	}

@@ -129,6 +129,7 @@ func TestSchemaKnowsEveryField(t *testing.T) {
 		reflect.TypeFor[Authentication](), reflect.TypeFor[JWTAuthenticator](), reflect.TypeFor[Issuer](), reflect.TypeFor[ClaimValidationRule](),
 		reflect.TypeFor[AddonLogin](), reflect.TypeFor[Adoption](), reflect.TypeFor[Arg](), reflect.TypeFor[Frontend](), reflect.TypeFor[Proxy](), reflect.TypeFor[Registry](),
 		reflect.TypeFor[ClaimMappings](), reflect.TypeFor[PrefixedClaim](), reflect.TypeFor[Claim](), reflect.TypeFor[ExtraMapping](), reflect.TypeFor[UserValidationRule](),
+		reflect.TypeFor[Alerts](), reflect.TypeFor[Receiver](), reflect.TypeFor[Heartbeat](), reflect.TypeFor[MasterFile](),
 	} {
 		schema, ok := defs[of.Name()].(map[string]any)
 		if of.Name() == "Cluster" {
@@ -156,8 +157,8 @@ func TestSchemaKnowsEveryField(t *testing.T) {
 			}
 		}
 	}
-	if got := len(defs) + 1; got != 41 {
-		t.Errorf("%d types in the schema, 41 in this test", got)
+	if got := len(defs) + 1; got != 45 {
+		t.Errorf("%d types in the schema, 45 in this test", got)
 	}
 }
 
