@@ -80,7 +80,7 @@ func kubernetesFlags(ask asker, hidden string) map[string]string {
 	flags := map[string]string{}
 	for _, m := range matches(`(?m)^  (?:-\w,|   ) --([\w-]+) ?(\S*)`, ask("--help")) {
 		kind := strings.TrimRight(m[2], "0123456789")
-		if kind == "" {
+		if kind == "" || kind == "[=true|false]" { // as pflag writes it from 1.1 on
 			kind = "bool"
 		} else if _, checked := kinds[kind]; !checked {
 			kind = "text"
