@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"fmt"
 	"os"
+	"slices"
 	"strings"
 	"testing"
 
@@ -100,6 +101,9 @@ func TestAClusterWithoutDefaultsGetsTheFilesOf6f389c4d(t *testing.T) {
 	c := clusters.Prod().WithDefaults(inventory.Defaults{})
 	want, err := os.ReadFile("testdata/6f389c4d/files-cp-1.txt")
 	list, failed := HostFiles(c, clusters.Host(c, "cp-1"))
+	list = slices.DeleteFunc(list, func(f File) bool { // the guard restarts nothing, so every cluster gets it with apply
+		return f.Path == KubeletGuardPath || f.Path == GuardDropInPath("kubelet")
+	})
 	if got := listed(list); err != nil || failed != nil || got != string(want) {
 		t.Errorf("%v, %v\n%s", err, failed, got)
 	}

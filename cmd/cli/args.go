@@ -14,19 +14,19 @@ import (
 
 // otherToolsVerbs has ours for the verbs that people know from kubectl, etcdctl, Helm, Terraform and other installers.
 var otherToolsVerbs = map[string]string{
-	"diff":           "ha-install plan",
-	"install":        "ha-install apply",
-	"join":           "ha-install apply",
-	"destroy":        "ha-install reset",
-	"uninstall":      "ha-install reset",
-	"health":         "ha-install status",
-	"drain":          "ha-install maintenance begin",
-	"rollback":       "ha-install upgrade back, or ha-install restore",
-	"snapshot":       "ha-install backup create",
-	"backup restore": "ha-install restore",
-	"etcd backup":    "ha-install backup create",
-	"etcd snapshot":  "ha-install backup create",
-	"etcd restore":   "ha-install restore",
+	"diff":           "plan",
+	"install":        "apply",
+	"join":           "apply",
+	"destroy":        "reset",
+	"uninstall":      "reset",
+	"health":         "status",
+	"drain":          "maintenance begin",
+	"rollback":       "upgrade back",
+	"snapshot":       "backup create",
+	"backup restore": "restore",
+	"etcd backup":    "backup create",
+	"etcd snapshot":  "backup create",
+	"etcd restore":   "restore",
 }
 
 // VerbName returns the words of a verb after the program's name, such as "etcd members".
@@ -43,7 +43,7 @@ func Group(c *cobra.Command) {
 		}
 		hint := fmt.Sprintf("see %q", c.CommandPath()+" --help")
 		if ours, known := otherToolsVerbs[strings.TrimSpace(VerbName(c)+" "+args[0])]; known {
-			hint = "did you mean " + ours + "?"
+			hint = fmt.Sprintf("did you mean %q?", c.Root().Name()+" "+ours)
 		} else if near := c.SuggestionsFor(args[0]); len(near) > 0 {
 			hint = "did you mean " + strings.Join(near, " or ") + "?"
 		}

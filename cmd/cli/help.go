@@ -30,8 +30,6 @@ var manualPage = map[string]string{
 	"etcd":                             "etcd.md",
 	"etcd alarms disarm":               "etcd.md#the-database-is-full",
 	"etcd defragment":                  "etcd.md#defragmenting",
-	"events":                           "automation.md",
-	"exit-codes":                       "automation.md#exit-codes",
 	"explain":                          "reference-inventory.md",
 	"history":                          "runs.md",
 	"init":                             "inventory.md",
@@ -77,10 +75,12 @@ func ShowHelp(c *cobra.Command, _ []string) {
 	w := c.OutOrStdout()
 	c.LocalFlags().VisitAll(PlainSwitch)
 	c.InheritedFlags().VisitAll(PlainSwitch)
-	if !c.IsAdditionalHelpTopicCommand() {
-		section(w, "Usage:", usageOf(c))
-		section(w, "Examples:", c.Example)
+	if c.IsAdditionalHelpTopicCommand() {
+		fmt.Fprintln(w, c.Long)
+		return
 	}
+	section(w, "Usage:", usageOf(c))
+	section(w, "Examples:", c.Example)
 	fmt.Fprintf(w, "%s\n\n", strings.TrimSpace(cmp.Or(c.Long, c.Short+".")))
 	for _, task := range c.Groups() {
 		section(w, task.Title, listVerbs(c, func(sub *cobra.Command) bool { return sub.IsAvailableCommand() && sub.GroupID == task.ID }))
@@ -88,10 +88,8 @@ func ShowHelp(c *cobra.Command, _ []string) {
 	others := map[bool]string{false: "Commands:", true: "Others:"}[len(c.Groups()) > 0]
 	section(w, others, listVerbs(c, func(sub *cobra.Command) bool { return sub.IsAvailableCommand() && sub.GroupID == "" }))
 	section(w, `Topics of "ha-install help":`, listVerbs(c, (*cobra.Command).IsAdditionalHelpTopicCommand))
-	if !c.IsAdditionalHelpTopicCommand() {
-		section(w, "Flags:", c.LocalFlags().FlagUsages())
-		section(w, "Flags of every verb:", c.InheritedFlags().FlagUsages())
-	}
+	section(w, "Flags:", c.LocalFlags().FlagUsages())
+	section(w, "Flags of every verb:", c.InheritedFlags().FlagUsages())
 	fmt.Fprintf(w, "Manual: cmd/docs/%s\n", ManualPage(c))
 }
 

@@ -64,7 +64,7 @@ func TestInitWritesNothingFromAWrongList(t *testing.T) {
 
 func TestAnotherToolsFileGetsOneLine(t *testing.T) {
 	for _, name := range []string{"kubespray/inventory.ini", "ansible.yaml", "terraform.json", "kubeone.json", "k0sctl.yaml"} {
-		file := "../inventory/hostlist/testdata/" + name
+		file := "../../inventory/hostlist/testdata/" + name
 		for _, verb := range []string{"validate", "apply", "status"} {
 			code, _, errOut := run(t, "", verb, file)
 			if code != 3 || strings.Count(errOut, "\n") != 1 || !strings.Contains(errOut, "ha-install init --from "+file) {

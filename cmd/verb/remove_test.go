@@ -95,7 +95,7 @@ func TestDescribeReplacement(t *testing.T) {
 func TestHostsAreCompleted(t *testing.T) {
 	file := writeInventory(t, nil)
 	_, out, _ := run(t, "", "__complete", "remove", file, "")
-	if names := strings.Fields(out); !slices.Equal(names, []string{"cp-1", "cp-2", "cp-3", ":4"}) {
+	if names := strings.Fields(out); !slices.Equal(names, []string{"lb-1", "lb-2", "cp-1", "cp-2", "cp-3", ":4"}) {
 		t.Errorf("completed %q", names)
 	}
 	broken := filepath.Join(t.TempDir(), "broken.yaml")

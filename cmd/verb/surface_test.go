@@ -254,7 +254,7 @@ func valueSurface(t *testing.T, path string, typ reflect.Type) []string {
 		return []string{path + " timestamp"}
 	case *[]byte:
 		return []string{path + " base64"}
-	case *inventory.Backup: // its encoding only leaves out the defaults
+	case *inventory.Backup, *inventory.Certificates: // its encoding only leaves out the defaults
 		return fieldSurface(t, path, typ)
 	case json.Marshaler, encoding.TextMarshaler: // its encoding decides, below
 	default:

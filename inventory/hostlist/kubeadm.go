@@ -20,5 +20,5 @@ func RefuseKubeadm(file string, data []byte) error {
 	}
 	return inventory.Join(issueAt(place{file, 1 + bytes.Count(text[:at[0]], []byte("\n"))},
 		"this is a configuration of kubeadm, which lists no hosts",
-		"take over a running cluster with `ha-install adopt`, or put these settings below spec.kubeadm of an inventory"))
+		"take over a running cluster with the verb adopt, or put these settings below spec.kubeadm of an inventory"))
 }

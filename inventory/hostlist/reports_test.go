@@ -62,7 +62,7 @@ func TestDeeplyNestedGroupsAreRefused(t *testing.T) {
 
 func TestKubeadmsConfigurationNamesTheWayOn(t *testing.T) {
 	_, err := Parse(Source{Name: "f", Data: []byte("# ours\napiVersion: kubeadm.k8s.io/v1beta4\nkind: InitConfiguration\n---\nkind: KubeletConfiguration\n")})
-	checkSays(t, "kubeadm", fmt.Sprint(err), "f:2:1: this is a configuration of kubeadm|ha-install adopt|spec.kubeadm")
+	checkSays(t, "kubeadm", fmt.Sprint(err), "f:2:1: this is a configuration of kubeadm|adopt|spec.kubeadm")
 	if err := RefuseKubeadm("f", []byte("spec:\n  kubeadm:\n    clusterConfiguration:\n      apiVersion: kubeadm.k8s.io/v1beta4\n")); err != nil {
 		t.Errorf("an inventory with kubeadm's settings: %v", err)
 	}

@@ -154,7 +154,7 @@ var broken = []refusal{
 	{setup{api: "anonymous-auth=false"}, "already reach only /livez", "--anonymous-auth flag cannot be set"},
 	{setup{api: "anonymous_auth=true"}, "already reach only /livez", "--anonymous-auth flag cannot be set"},
 	{setup{api: "authentication-config= anonymous-auth=false"}, "health checks", "401 Unauthorized"},
-	{setup{api: "authentication-config=/own/authentication.yaml"}, `hostPath: "/own/authentication.yaml"`, "no such file"},
+	{setup{api: "authentication-config=/own/authentication.yaml"}, "list it in spec.masterFiles", "no such file"},
 	{setup{api: "audit-policy-file=/etc/kubernetes/pki.yaml"}, "not in the container", "no such file"},
 	{setup{volumes: "[{name: ha-install-apiserver, hostPath: /own, mountPath: /own}]"}, "installer's own files", "no such file"},
 	{setup{api: "audit-log-path=/own/audit.log", volumes: ownVolume}, "read-only", "read-only file system"},

@@ -56,8 +56,8 @@ Two clients each write and read a counter at the --rate. One opens a connection
 per request; the other keeps one open. At the end, drill reads back all acknowledged
 writes, and fails if any is lost. It also sends 10 requests a second to a pod on
 another host. Right after the failure it creates a pod and deletes a Deployment's
-pod. These pods run the bundle's probe image. All drill objects are in the namespace
-ha-install-drill and are removed afterwards.
+pod. These pods run the bundle's probe image. All drill objects are in a new namespace
+whose name begins with ha-install-drill, and are removed afterwards.
 
 --url also fetches a page of your application five times a second, each time over a
 new connection. A request fails with a status of 400 or more, or after 3 s.

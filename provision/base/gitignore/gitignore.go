@@ -86,7 +86,7 @@ func appendLine(file, line string) {
 		line = "\n" + line
 	}
 	_ = os.MkdirAll(filepath.Dir(file), 0o755)
-	if f, err := os.OpenFile(file, os.O_WRONLY|os.O_APPEND|os.O_CREATE, 0o644); err == nil {
+	if f, err := os.OpenFile(file, os.O_WRONLY|os.O_APPEND|os.O_CREATE, 0o600); err == nil {
 		_, _ = f.WriteString(line + "\n")
 		_ = f.Close()
 	}

@@ -257,7 +257,7 @@ func (a *assessment) fill(m *Member, v *View) {
 	if v.Last == nil {
 		return
 	}
-	m.servesOther = v.Last.ClusterID != a.v.ClusterID || a.leadsAlone(v)
+	m.ServesOther = v.Last.ClusterID != a.v.ClusterID || a.leadsAlone(v)
 	m.RaftIndex, m.AppliedIndex = v.Last.RaftIndex, v.Last.AppliedIndex
 	m.DBSize, m.DBInUse, m.DBQuota = v.Last.DBSize, v.Last.DBInUse, v.Last.DBQuota
 	m.Version, m.FsyncP99 = v.Last.Version, v.FsyncP99

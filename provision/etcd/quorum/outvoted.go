@@ -10,7 +10,7 @@ func (v Verdict) Outvoted() (hosts []string) {
 		if m.Host != "" {
 			masters++
 		}
-		if m.servesOther && m.Host != "" {
+		if m.ServesOther && m.Host != "" {
 			hosts = append(hosts, m.Host)
 		}
 	}

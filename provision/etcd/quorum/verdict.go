@@ -85,7 +85,8 @@ type Member struct {
 	// Inputs is the raw data behind the row; nil unless requested and probed.
 	Inputs *View `json:"inputs,omitempty"`
 
-	servesOther bool // its etcd answers clients for another cluster
+	// ServesOther means that its etcd answers clients for another cluster.
+	ServesOther bool `json:"servesOther,omitempty"`
 }
 
 // LargestDatabase is the size of the largest database among the members that answered, in bytes.

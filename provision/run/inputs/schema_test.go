@@ -22,7 +22,7 @@ spec:
   hosts: [{name: cp-1, address: 198.51.100.21, role: control-plane}]
   addons:
     - name: shop
-      chart: ../addonsource/testdata/shop
+      chart: ../../software/addonsource/testdata/shop
       values: {greeting: 1}
 `))
 	if err != nil {

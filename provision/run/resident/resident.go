@@ -24,8 +24,8 @@ import (
 	"github.com/ha-install/ha-install/provision/run/session"
 )
 
-// Load reads and validates a job's configuration. Its error names the verb that writes the file.
-func Load[C any](file, verb string, validate func(C) error) (config C, _ error) {
+// Load reads and validates a job's configuration. Its error names the command that writes the file.
+func Load[C any](file, rewrite string, validate func(C) error) (config C, _ error) {
 	data, err := os.ReadFile(file)
 	if err == nil {
 		err = json.Unmarshal(data, &config)
@@ -34,7 +34,7 @@ func Load[C any](file, verb string, validate func(C) error) (config C, _ error) 
 		err = validate(config)
 	}
 	if err != nil {
-		return config, fmt.Errorf("%s: %w\nrun: ha-install %s INVENTORY, which writes it", file, err, verb)
+		return config, fmt.Errorf("%s: %w\nrun: %s, which writes it", file, err, rewrite)
 	}
 	return config, nil
 }

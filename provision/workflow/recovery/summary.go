@@ -56,7 +56,7 @@ func (rc *recovery) summary() string {
 	if away := inventory.HostNames(rc.unreachableHosts()); len(away) > 0 && rc.excludesUnreachable() {
 		fmt.Fprintf(&b, "\nwarning  %s cannot be reached. If they are only off, power them on instead: then no data is lost.", strings.Join(away, ", "))
 		b.WriteString("\n         They must not serve after the cluster is rebuilt: the balancers will exclude them, and they cannot rejoin with their data")
-		b.WriteString("\n         A lost master keeps all keys. Erase its disk, or rotate them with ha-install certs")
+		b.WriteString("\n         A lost master keeps all keys. Erase its disk, or rotate the CAs and the keys")
 		if rc.fullInventory.Spec.LoadBalancer.Mode == inventory.BalancerExternal {
 			b.WriteString("\n         Configure your external balancer to send clients only to the remaining masters")
 		}

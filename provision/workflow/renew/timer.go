@@ -38,7 +38,7 @@ type Timer struct {
 
 // LoadTimer reads the configuration of the timer on this master.
 func LoadTimer(file string, op session.Operation) (Timer, error) {
-	config, err := resident.Load(file, "apply", validateConfig)
+	config, err := resident.Load(file, "ha-install apply INVENTORY", validateConfig)
 	return Timer{
 		Config: config, Operation: op, State: templates.RenewalStatePath, Ballast: templates.BallastPath,
 		TakeTurn: turnBy((*schedule.Records).TakeRenewal), TakeLongTurn: turnBy((*schedule.Records).TakeDefragmentation),

@@ -101,7 +101,7 @@ func (r Resident) watch(ctx context.Context, o watch.Options, alive func()) {
 // LoadWatcher reads the configuration of this master's watcher, and its receivers from the file beside it.
 func LoadWatcher(file string) (o watch.Options, err error) {
 	var address netip.Addr
-	o.Config, err = resident.Load(file, "apply", func(c templates.AlertsConfig) (err error) {
+	o.Config, err = resident.Load(file, "ha-install apply INVENTORY", func(c templates.AlertsConfig) (err error) {
 		if address, err = netip.ParseAddr(c.Address); err != nil || c.Cluster == "" || c.Host == "" {
 			return errors.New("no cluster, host or address")
 		}
@@ -111,7 +111,7 @@ func LoadWatcher(file string) (o watch.Options, err error) {
 		return o, err
 	}
 	receivers := filepath.Join(filepath.Dir(file), path.Base(templates.AlertsReceiversPath))
-	o.Receivers, err = resident.Load(receivers, "apply", func([]templates.AlertReceiver) error { return nil })
+	o.Receivers, err = resident.Load(receivers, "ha-install apply INVENTORY", func([]templates.AlertReceiver) error { return nil })
 	o.Master = watch.Local(o.Config.Host)
 	o.IsTrial = ScheduledRun{Config: templates.BackupConfig{Cluster: o.Config.Cluster, Family: inventory.FamilyOf(address)}}.isTrial
 	return o, err

@@ -37,7 +37,7 @@ func (t ScheduledRun) master() localMaster {
 
 // LoadScheduledRun reads the configuration of a scheduled run on a master.
 func LoadScheduledRun(config, version string) (ScheduledRun, error) {
-	c, err := resident.Load(config, "backup schedule", validateConfig)
+	c, err := resident.Load(config, "ha-install backup schedule INVENTORY", validateConfig)
 	return ScheduledRun{Config: c, Version: version, State: templates.BackupStatePath}, err
 }
 

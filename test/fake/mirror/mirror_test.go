@@ -20,7 +20,7 @@ func TestPublishingOneArchitectureKeepsTheOther(t *testing.T) {
 	}
 	updates := debian.Repositories("arm64")[1]
 	if err := errors.Join(
-		m.Containerd(upstream.Containerd, arm, programs), m.Runc(upstream.Runc, arm, programs), m.Etcd("v3.7.3", arm, programs),
+		m.Containerd(upstream.Containerd, arm, programs), m.Runc(upstream.Runc, arm, programs), m.Etcd("v3.7.5", arm, programs),
 		m.Image(mirror.Image{Ref: upstream.FlannelPluginImage, Layers: [][]byte{mirror.Tar("", programs)}}, arm),
 		m.Suite(updates.URL, updates.Suite, arm, "\n", nil),
 	); err != nil {

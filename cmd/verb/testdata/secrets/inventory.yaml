@@ -9,6 +9,7 @@ spec:
   proxy: {http: "http://proxy.example.com:3128", credentialsFile: proxy.txt}
   registries: [{name: docker.io, credentialsFile: registry.txt}]
   backup: {copies: [{to: "s3://bucket/prod", credentialsFile: s3.txt}]}
+  alerts: {receivers: [{name: chat, format: slack, urlFile: receiver.txt}], heartbeat: {urlFile: heartbeat.txt}}
   network: {cni: {plugin: cilium, cilium: {values: {azure: {clientSecret: Zq7-Cilium.values-}}}}}
   containerd: {plugins: {io.containerd.cri.v1.images: {registry: {configs: {a.example.com: {auth: {password: Zq7-Spec.containerd-}}}}}}}
   kubeadm:
