@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"path"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -13,6 +14,7 @@ import (
 	"time"
 
 	"github.com/ha-install/ha-install/inventory"
+	"github.com/ha-install/ha-install/provision/backup"
 	"github.com/ha-install/ha-install/provision/base/failure"
 	"github.com/ha-install/ha-install/provision/base/phase"
 	"github.com/ha-install/ha-install/provision/machine/kubehost"
@@ -20,6 +22,7 @@ import (
 	"github.com/ha-install/ha-install/provision/report/status"
 	"github.com/ha-install/ha-install/provision/run/applied"
 	"github.com/ha-install/ha-install/provision/run/session"
+	"github.com/ha-install/ha-install/provision/step/snapshot/onmasters"
 	"github.com/ha-install/ha-install/provision/workflow/apply"
 	"github.com/ha-install/ha-install/provision/workflow/upgrade"
 	"github.com/ha-install/ha-install/test/fake/sim"
@@ -233,6 +236,30 @@ func ownDir(w *sim.World, dir string) (string, error) {
 	return own, nil
 }
 
+// wrongBackups wants that many backups on the masters, and every copy whole.
+func wrongBackups(w *sim.World, c *inventory.Cluster, want int) (bad []string) {
+	store, names := onmasters.KeptStore(c), map[string]bool{}
+	for _, ih := range c.ControlPlanes() {
+		files := w.Host(ih.Name).Files
+		for file := range files {
+			dir := path.Dir(file)
+			if path.Dir(dir) != store {
+				continue
+			}
+			names[path.Base(dir)] = true
+			for _, part := range []string{backup.SnapshotFile, backup.ManifestFile, backup.KeysFile} {
+				if _, there := files[path.Join(dir, part)]; !there {
+					bad = append(bad, ih.Name+": "+dir+" lacks "+part)
+				}
+			}
+		}
+	}
+	if len(names) != want {
+		bad = append(bad, fmt.Sprintf("the masters have the backups %v, want %d", names, want))
+	}
+	return bad
+}
+
 func TestApplyOfSettingsStoppedAnywhere(t *testing.T) {
 	t.Parallel()
 	c, dir := clusters.Prod(), scenario.BaseDirs(t)[0]
@@ -246,7 +273,7 @@ func TestApplyOfSettingsStoppedAnywhere(t *testing.T) {
 	changed.Spec.MasterFiles = withPolicy(c).Spec.MasterFiles
 	changed.Spec.Kubeadm.KubeProxyConfiguration = map[string]any{"mode": "nftables"}
 	scenario.Workflow{
-		Name: "apply that brings settings", Cluster: c, Start: start, About: scenario.NotTheLock,
+		Name: "apply that brings settings", Cluster: c, Start: start, About: scenario.NotTheLock, LeavesBackups: true,
 		Run: func(ctx context.Context, w *sim.World, _ bool, cut *sim.Cut) error {
 			own, err := ownDir(w, dir)
 			if err == nil {
@@ -255,7 +282,8 @@ func TestApplyOfSettingsStoppedAnywhere(t *testing.T) {
 			return err
 		},
 		Wrong: func(w *sim.World) string {
-			return strings.Join(slices.Concat(scenario.NotUpgraded(w, changed), lacking(w, c, 200), withoutPolicy(w, c, "second")), "; ")
+			bad := slices.Concat(scenario.NotUpgraded(w, changed), lacking(w, c, 200), withoutPolicy(w, c, "second"))
+			return strings.Join(append(bad, wrongBackups(w, c, 2)...), "; ") // one for each rollout
 		},
 	}.Everywhere(t)
 }

@@ -15,7 +15,7 @@ import (
 // backup saves a verified snapshot if any node needs the upgrade.
 // kubeadm's own rollback restores nothing.
 func (u *clusterUpgrade) backup() phase.Phase {
-	return snapshot.KeepBackup(u.Session, u.Backup, "upgrade to "+u.targetID, func(ctx context.Context) (bool, error) {
+	return snapshot.KeepBackup(u.Session, u.Backup, u.changeName(), func(ctx context.Context) (bool, error) {
 		for _, ih := range slices.Concat(u.Cluster.ControlPlanes(), u.workers()) {
 			if due, err := u.needsUpgrade(ctx, ih); due || err != nil {
 				return false, err
@@ -24,6 +24,9 @@ func (u *clusterUpgrade) backup() phase.Phase {
 		return true, nil
 	})
 }
+
+// changeName marks the backup until the run has finished.
+func (u *clusterUpgrade) changeName() string { return "upgrade to " + u.targetID }
 
 // preUpgradeDir holds a master's manifests, keys and kubeconfigs from before this upgrade.
 func (u *clusterUpgrade) preUpgradeDir() string { return path.Join(layout.PreUpgradeRoot, u.targetID) }

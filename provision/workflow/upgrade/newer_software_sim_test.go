@@ -9,6 +9,7 @@ import (
 
 	"github.com/ha-install/ha-install/inventory"
 	"github.com/ha-install/ha-install/provision/base/phase"
+	"github.com/ha-install/ha-install/provision/machine/kubehost"
 	"github.com/ha-install/ha-install/provision/report/status"
 	"github.com/ha-install/ha-install/provision/run/session"
 	"github.com/ha-install/ha-install/provision/software/bundle"
@@ -109,6 +110,26 @@ func TestOnlyAnUpgradeReplacesTheSoftwareOfAnEarlierProgram(t *testing.T) {
 			})
 		})
 	}
+}
+
+func TestChangedSettingsBringNoNewerSoftware(t *testing.T) {
+	t.Parallel()
+	const kubernetes, oldEtcd = "v1.37.3", "3.7.3-0"
+	dir := scenario.BaseDirs(t)[0]
+	old, newer := withSoftware(t, dir, kubernetes, oldEtcd, "v2.4.3", oldFlannel), todays(t, dir, kubernetes)
+	newer.Spec.Kubeadm.KubeletConfiguration = map[string]any{"maxPods": 150}
+	fakeclock.Run(t, func(t *testing.T) {
+		w := scenario.NewWorld(t, old)
+		scenario.MustApply(t, w, old, dir)
+		applySaying(t, w, newer, dir)
+		if config := string(w.Host("cp-1").Files[kubehost.KubeletConfig].Content); !strings.Contains(config, "maxPods: 150") {
+			t.Errorf("the kubelet of cp-1 has:\n%s", config)
+		}
+		wantSoftware(t, w, "after the rollout", oldEtcd, false)
+		if said, changed := applySaying(t, w, newer, dir); changed > 0 {
+			t.Errorf("another apply changed %d:\n%s", changed, said)
+		}
+	})
 }
 
 // wantSettled wants no warning about the software, and nothing left for apply or upgrade.

@@ -12,6 +12,7 @@ import (
 	corev1 "k8s.io/api/core/v1"
 
 	"github.com/ha-install/ha-install/inventory"
+	"github.com/ha-install/ha-install/provision/backup/ferry"
 	"github.com/ha-install/ha-install/provision/base/failure"
 	"github.com/ha-install/ha-install/provision/base/phase"
 	"github.com/ha-install/ha-install/provision/check/safeguard"
@@ -24,6 +25,7 @@ import (
 	"github.com/ha-install/ha-install/provision/step/node"
 	"github.com/ha-install/ha-install/provision/step/podnetwork"
 	"github.com/ha-install/ha-install/provision/step/rejoin"
+	"github.com/ha-install/ha-install/provision/step/snapshot/onmasters"
 )
 
 // Rollout is the part of an upgrade that apply runs: it brings changed settings, and no software and no new default.
@@ -246,7 +248,33 @@ func (r *Rollout) unmark(ih inventory.Host) phase.Phase {
 		}
 		p.Do = system.Running(r.u.On(ih.Name), "rm", "-f", rolloutMark)
 	}
+	if remove := p.Do; ih.Role == inventory.RoleControlPlane {
+		p.Do = func(ctx context.Context) error {
+			if err := r.unmarkBackup(ctx, ih); err != nil {
+				return err
+			}
+			return remove(ctx)
+		}
+	}
 	return p
+}
+
+// unmarkBackup notes on a master that no rerun needs the backup. That cannot wait for the end of the run, because an apply
+// that finds no rollout does not look at the backups, and a later rollout of the same settings would reuse this one.
+func (r *Rollout) unmarkBackup(ctx context.Context, ih inventory.Host) error {
+	store := onmasters.KeptStore(r.u.Cluster)
+	masters, err := onmasters.Survey(ctx, r.u.Session, store)
+	m, answered := masters.On(ih.Name)
+	if !answered {
+		return err
+	}
+	paths := m.Litter(store)
+	for _, name := range slices.Sorted(maps.Keys(m.Marks)) {
+		if m.Marks[name].Change == r.u.changeName() {
+			paths = append(paths, onmasters.MarkFile(store, name))
+		}
+	}
+	return ferry.Remove(ctx, m.Host, paths...)
 }
 
 // upToDate is that of an upgrade, for the settings alone.

@@ -187,7 +187,7 @@ func (u *clusterUpgrade) stepTo(ctx context.Context, to stop) (*clusterUpgrade, 
 
 // unread returns the same upgrade, with its software, before it has read the cluster.
 func (u *clusterUpgrade) unread() *clusterUpgrade {
-	return upgradeWith(&node.Kit{Session: u.Session, Bundle: u.Bundle}, u.Options)
+	return upgradeWith(&node.Kit{Session: u.Session, Bundle: u.Bundle, Upgrades: true}, u.Options)
 }
 
 // readProxyVersion leaves the version empty if there is no kube-proxy.

@@ -95,6 +95,7 @@ func newUpgrade(ctx context.Context, s *session.Session, o Options) (*clusterUpg
 	if err != nil {
 		return nil, err
 	}
+	k.Upgrades = true
 	return upgradeWith(k, o), nil
 }
 
@@ -102,7 +103,6 @@ func upgradeWith(k *node.Kit, o Options) *clusterUpgrade {
 	if o.DrainTimeout == 0 {
 		o.DrainTimeout = cordon.DefaultDrainTimeout
 	}
-	k.Upgrades = true
 	o.WorkersAtOnce = max(o.WorkersAtOnce, 1)
 	drainer := &cordon.Drainer{
 		Session: k.Session, Owner: upgradeCordonOwner, Workloads: o.Workloads,

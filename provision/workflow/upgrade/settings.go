@@ -111,7 +111,7 @@ func (u *clusterUpgrade) pendingOnMaster(ctx context.Context, ih inventory.Host,
 	if err != nil {
 		return nil, err
 	}
-	document, err := u.wantedConfig()
+	document, err := u.wantedConfig(documents)
 	if err != nil {
 		return nil, err
 	}
@@ -226,9 +226,17 @@ func inventoryDiff(is, wanted string) string {
 	return udiff.Unified("the cluster", "the inventory", is, wanted)
 }
 
-// wantedConfig returns the ClusterConfiguration that the upgrade ends with.
-func (u *clusterUpgrade) wantedConfig() ([]byte, error) {
-	return kubeadm.Init{EtcdExisting: true, EtcdTag: u.EtcdTag()}.ClusterConfiguration(u.Cluster)
+// wantedConfig returns the ClusterConfiguration that replaces the one in these documents. A rollout keeps their etcd.
+func (u *clusterUpgrade) wantedConfig(documents []byte) ([]byte, error) {
+	tag := u.EtcdTag()
+	if u.rollout != nil {
+		had, err := kubeadm.EtcdIn(documents)
+		if err != nil {
+			return nil, err
+		}
+		tag = had.Tag
+	}
+	return kubeadm.Init{EtcdExisting: true, EtcdTag: tag}.ClusterConfiguration(u.Cluster)
 }
 
 // storedConfig is what kubeadm-config holds.
@@ -251,7 +259,7 @@ func (u *clusterUpgrade) clusterConfigs(ctx context.Context) (running storedConf
 	}
 	running.version = versionIn([]byte(running.document))
 	running.comparable = string(is)
-	document, err := u.wantedConfig()
+	document, err := u.wantedConfig([]byte(running.document))
 	if err != nil {
 		return running, "", err
 	}

@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"math/rand/v2"
+	"regexp"
 	"slices"
 	"strings"
 	"sync"
@@ -35,6 +36,9 @@ type Workflow struct {
 	About func(sim.Call) bool
 	// Copies is an optional directory where the command keeps files that it has made itself. Their content varies.
 	Copies string
+	// LeavesBackups is for a command whose backups stay on the masters. Their names and places vary, so Wrong must judge
+	// them. Their drafts and marks are still compared.
+	LeavesBackups bool
 }
 
 // World resumes s with realistic delays.
@@ -77,13 +81,20 @@ func (f Workflow) Undisturbed(t *testing.T) (trace []sim.Call, want string, poin
 
 // snapshot returns the text by which two final worlds are compared.
 func (f Workflow) snapshot(w *sim.World) string {
-	return normalize(w.Snapshot(func(p string) string {
+	text := normalize(w.Snapshot(func(p string) string {
 		if f.Copies != "" && strings.HasPrefix(p, f.Copies+"/") {
 			return "a copy"
 		}
 		return Placeholder(p)
 	}))
+	if f.LeavesBackups {
+		return leftBackup.ReplaceAllString(text, "")
+	}
+	return text
 }
+
+// leftBackup matches the line of a file in a complete backup before a change.
+var leftBackup = regexp.MustCompile(`(?m)^\S+: file ` + sim.KeptDir + `/[^/ ]+/[^./ ]+/.*\n`)
 
 func (f Workflow) problems(w *sim.World) string {
 	bad := append(w.Violations(), w.Lost()...)
