@@ -45,10 +45,14 @@ func DespiteWebhooks(s *session.Session, p phase.Phase) phase.Phase {
 	return p
 }
 
-// WatchingVerify is Watching for the step among apply's that waits for all nodes.
+// waitForAll names those of apply's steps that wait for every node. A Node stays ready for a while after its host has
+// died, so the first may pass and a later one be the first to miss it.
+var waitForAll = []string{"verify", "dns", "data-path", "verify-pods"}
+
+// WatchingVerify is Watching for those steps.
 func WatchingVerify(s *session.Session, stages []phase.Stage) []phase.Stage {
 	return phase.Wrap(stages, func(p phase.Phase) phase.Phase {
-		if p.Name == "verify" {
+		if slices.Contains(waitForAll, p.Name) {
 			return Watching(s, p)
 		}
 		return p

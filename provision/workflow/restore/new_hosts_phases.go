@@ -46,7 +46,7 @@ func (r *newHostsRestore) installStages() []phase.Stage {
 		BeforeJoin: phase.List{}.AppendWhen(!r.Note.InitDone, r.detachStages()...),
 	}
 	stages := apply.Stages(r.Kit, r.lacks, hooks).
-		Step(afterClusterExists(r.tryControllers())).
+		Step(afterClusterExists(spare.Watching(r.Session, r.tryControllers()))).
 		Append(r.endBypassStages()...).
 		Append(rejoin.Records(r.Session, r.records)...).
 		Append(phase.InParallel(r.Cluster.ControlPlanes(), r.Finish)).

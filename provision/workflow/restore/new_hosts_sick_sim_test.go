@@ -25,6 +25,7 @@ func TestRestoreToNewHostsFinishesWithoutASickWorker(t *testing.T) {
 	}{
 		"that is off":           {"", func(w *sim.World) { w.Destroy(worker) }},
 		"with a read-only disk": {"", func(w *sim.World) { w.Host(worker).ReadOnly = true }},
+		"that dies last":        {"verify-pods", func(w *sim.World) { w.Destroy(worker) }},
 		"that dies":             {"verify", func(w *sim.World) { w.Destroy(worker) }},
 	} {
 		t.Run(name, func(t *testing.T) {
