@@ -15,7 +15,11 @@ import (
 	"github.com/ha-install/ha-install/templates"
 )
 
-const aside = ".ha-install-*"
+const (
+	aside          = ".ha-install-*"
+	keptKubernetes = hostfiles.KeptDir + templates.KubernetesDir
+	keptAPIServer  = hostfiles.KeptDir + templates.APIServerDir
+)
 
 // places match where a cleaned host may still have keys, credentials or the cluster's data. None has a tenant's
 // volume. What was moved aside may be a link, so its content comes first.
@@ -27,7 +31,8 @@ var places = []string{
 	"/var/lib/kubelet/pki",
 	"/var/lib/containerd/*" + aside, "/var/lib/containerd/*/*" + aside, // with the variables of former containers
 	templates.AuditLogDir, "/var/log/pods", "/var/log/containers",
-	hostfiles.KeptDir + templates.KubernetesDir + "*", hostfiles.KeptDir + "/var/lib/kubelet/pki*",
+	keptKubernetes + "?*", keptKubernetes + "/*", keptKubernetes + "/.[!.]*", keptAPIServer + "/*", keptAPIServer + "/.[!.]*",
+	hostfiles.KeptDir + "/var/lib/kubelet/pki*",
 	layout.StateDir + "/*", layout.StateDir + "/.[!.]*",
 	path.Dir(backup.IdentityPath) + "/*", path.Dir(backup.IdentityPath) + "/.[!.]*",
 }
@@ -37,6 +42,13 @@ var harmless = []string{
 	layout.MarkerFile, layout.AdoptedFile, host.LockDir, host.JournalDir, host.ToolDir, layout.StateDir + "/held-packages",
 	hostfiles.KeptDir,                      // it has the only copies of the owner's files
 	templates.BackupDir, onmasters.KeptDir, // they may have the backups of other clusters
+}
+
+// isPolicy reports whether a path is the kept copy of a policy, or their directory. An owner may have edited those, and they
+// hold no secret.
+func isPolicy(p string) bool {
+	original, _, _ := strings.Cut(strings.TrimPrefix(p, hostfiles.KeptDir), strings.TrimSuffix(aside, "*"))
+	return p == keptAPIServer || original == templates.AuditPolicyPath || original == templates.AdmissionConfigPath
 }
 
 // logins match the files of proxies and registries, with their copies and interrupted uploads. Those without
@@ -74,7 +86,7 @@ func (l Leaver) findSecrets(ctx context.Context) ([]entry, error) {
 	}
 	found = slices.DeleteFunc(found, func(e entry) bool {
 		lastIdentity := len(l.Staying) == 0 && strings.HasPrefix(e.path, backup.IdentityPath+".") // this machine could not keep it
-		return lastIdentity || slices.Contains(harmless, e.path)
+		return lastIdentity || slices.Contains(harmless, e.path) || isPolicy(e.path)
 	})
 	ours, err := hostfiles.OursBut(ctx, h, logins(), nil)
 	for _, file := range ours {

@@ -33,6 +33,7 @@ var usedPlaces = []string{
 	"/var/lib/etcd/member.ha-install-0/snap/db", "/var/lib/etcd.ha-install-0/member/snap/db", "/var/lib/etcd/survivor/db",
 	"/var/lib/ha-install/before/v1.35.0/pki/ca.key", "/var/lib/ha-install/before/encryption-keys.yaml",
 	"/var/lib/ha-install/kept/etc/kubernetes/pki/ca.key.ha-install-0",
+	"/var/lib/ha-install/kept/etc/kubernetes/apiserver/encryption.yaml.ha-install-0",
 	"/var/lib/ha-install/kept/etc/default/ha-install-proxy.ha-install-0",
 	"/var/lib/ha-install/kept/etc/containerd/certs.d/r.example/hosts.toml.ha-install-0",
 	"/var/lib/ha-install/transit-20270101T000000Z/snapshot.db", "/var/lib/ha-install/restore/1.db", "/var/lib/ha-install/staged/kubeconfig",
@@ -47,6 +48,7 @@ var usedPlaces = []string{
 // ownersFiles are not ours to delete.
 var ownersFiles = []string{
 	"/mnt/disks/volume/data", "/etc/containerd/certs.d/own.example/hosts.toml",
+	"/var/lib/ha-install/kept/etc/kubernetes/apiserver/audit-policy.yaml.ha-install-0",
 	"/var/lib/ha-install/kept/etc/containerd/config.toml.ha-install-0", "/var/lib/ha-install/backups/other/20270101T000000Z/snapshot.db",
 }
 
