@@ -16,6 +16,9 @@ import (
 func TestNodesThatTheInventoryDoesNotHaveAreNamed(t *testing.T) {
 	t.Parallel()
 	c, dirs := clusters.Prod(), scenario.BaseDirs(t)
+	// One worker stays, because the masters of an inventory without any would register without their taint.
+	const address = "198.51.100.32"
+	c.Spec.Hosts = append(c.Spec.Hosts, inventory.Host{Name: "w-2", Address: address, InternalAddress: address, Role: inventory.RoleWorker})
 	start := scenario.InstalledState(t, c, c)
 	for _, row := range []struct{ gone, want string }{{"w-1", "does not have them: w-1\n"}, {"", ""}} {
 		fakeclock.Run(t, func(t *testing.T) {

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"io"
 	"path"
+	"regexp"
 	"slices"
 	"strings"
 	"time"
@@ -249,9 +250,14 @@ func (h *Host) sums(dir string) string {
 	return b.String()
 }
 
+var firstTaints = regexp.MustCompile(` --register-with-taints=[^ "]*`)
+
 // configOf is sums for the files that a unit reads.
 func (h *Host) configOf(kind unitKind) (read string) {
 	for line := range strings.Lines(h.sums(kind.config)) {
+		if strings.HasPrefix(line, templates.NodeNamePath) { // a kubelet registers only when it starts, so it needs no newer taints
+			line = firstTaints.ReplaceAllString(string(h.Files[templates.NodeNamePath].Content), "")
+		}
 		if kind.unread == "" || !strings.HasPrefix(line, kind.unread) {
 			read += line
 		}
