@@ -79,6 +79,11 @@ func renewingThemselves(t *testing.T) {
 	t.Run("a year again, and off", func(t *testing.T) { endShortCertificates(t, yearly, plain) })
 }
 
+// suitesThatBreakWhatTimersRepair let certificates expire, fill etcd or a disk, or count the timers. All others have the default.
+var suitesThatBreakWhatTimersRepair = []string{
+	"causes", "declaration", "failures", "keys", "lived-in", "restarts", "sick", "walks", "weight", "weight-planned", "years",
+}
+
 // turnRenewalOff keeps the masters' timers from repairing the certificates and alarms that tests break on purpose.
 // renewingByDefault undoes it.
 func turnRenewalOff(t *testing.T, path string) {

@@ -185,7 +185,9 @@ func writeInventoryWith(t *testing.T, o lab.InventoryOptions, edit func(document
 	if err := theLab.WriteInventory(path, o); err != nil {
 		t.Fatal(err)
 	}
-	turnRenewalOff(t, path)
+	if slices.Contains(suitesThatBreakWhatTimersRepair, *suite) {
+		turnRenewalOff(t, path)
+	}
 	if edit == nil {
 		return reroute(t, path)
 	}
