@@ -13,6 +13,7 @@ import (
 	"github.com/ha-install/ha-install/provision/base/phase"
 	"github.com/ha-install/ha-install/provision/etcd/quorum"
 	"github.com/ha-install/ha-install/provision/kube/pki"
+	"github.com/ha-install/ha-install/provision/machine/declared"
 	"github.com/ha-install/ha-install/provision/machine/kubehost"
 	"github.com/ha-install/ha-install/provision/report/kubeconfig"
 	"github.com/ha-install/ha-install/provision/run/session"
@@ -281,14 +282,22 @@ func TestNoDaemonIsLeftDisabled(t *testing.T) {
 		var disabled, warnings []string
 		for _, ih := range o.Current().Spec.Hosts {
 			for name, unit := range o.World.Host(ih.Name).Units {
-				if daemon, _ := strings.CutSuffix(name, ".service"); unit.Enabled && unit.Active && daemon != "systemd-modules-load" && daemon != name {
-					unit.Enabled, disabled, warnings = false, append(disabled, ih.Name+": "+daemon+" is disabled"), append(warnings, ih.Name+": "+daemon+" is disabled")
+				daemon, isService := strings.CutSuffix(name, ".service")
+				if !isService || !unit.Enabled || !unit.Active || daemon == "systemd-modules-load" {
+					continue
 				}
+				unit.Enabled = false
+				if name == declared.TunnelFilter { // a node boots into the cluster without it
+					warnings = append(warnings, ih.Name+": "+name+" is disabled")
+					continue
+				}
+				disabled = append(disabled, ih.Name+": "+daemon+" is disabled")
 			}
 		}
-		o.says("status", strings.Join(o.Status(o.Current()).Warnings, "\n"), warnings...)
+		warnings = append(warnings, disabled...)
+		o.says("status", o.warnings(), warnings...)
 		o.refuses("reboot INVENTORY", o.Current(), disabled...)
-		if o.must("apply INVENTORY"); len(warnings) != 12 || strings.Contains(strings.Join(o.Status(o.Current()).Warnings, "\n"), "is disabled") {
+		if o.must("apply INVENTORY"); len(disabled) != 12 || len(warnings) != 16 || strings.Contains(o.warnings(), "is disabled") {
 			t.Errorf("apply has not enabled all of %q", warnings)
 		}
 	}}})

@@ -125,8 +125,8 @@ func (o *Operator) follow(line string) string {
 		o.PowerOff(name[1])
 		return ""
 	}
-	if _, instead, has := strings.Cut(run, "permanently lost: "); has && rebuilds && len(o.off()) > 0 { // a host that is off stays off
-		return NextAfter("\nrun: " + instead)
+	if instead := ifLost.FindStringSubmatch(run); instead != nil && rebuilds && len(o.off()) > 0 { // a host that is off stays off
+		return NextAfter("\nrun: " + instead[1])
 	}
 	if strings.Contains(run, "; --way survivor rebuilds") && !strings.Contains(line, "--way") {
 		return line + " --way survivor"

@@ -18,6 +18,7 @@ var (
 	needsAllNodes  = regexp.MustCompile(` (--finish|rotate-ca|migrate network|migrate endpoint)`)
 	toJoinLater    = regexp.MustCompile(`no running cluster yet: ((?:cp|w)-\d+)\nwhy: .*\nrun: remove them from the inventory for now`)
 	moreFlags      = regexp.MustCompile(`the same command with (--lost \S+|--accept-data-loss|--way backup)`)
+	ifLost         = regexp.MustCompile(`(?s)(?:permanently lost|lost for good): (ha-install .*)`)
 	toPowerOff     = regexp.MustCompile(`power off (\S+) instead`)
 )
 

@@ -4,6 +4,7 @@ import (
 	"context"
 	"maps"
 	"net"
+	"net/http"
 	"regexp"
 	"slices"
 	"syscall"
@@ -280,6 +281,7 @@ var causes = map[string]situation{
 	}},
 	"policies-unenforced": {threeMasters, func(o *Operator) func() {
 		o.World.API.Remove("daemonsets", "kube-system", netpolicy.Name)
+		o.World.API.React(http.MethodDelete, "daemonsets", "kube-system", netpolicy.Name) // its pods go with it
 		o.World.API.Remove("serviceaccounts", "kube-system", netpolicy.Name)
 		o.World.API.Set("networkpolicies", "default", "deny", kubeapi.Object{})
 		return func() { o.World.API.Remove("networkpolicies", "default", "deny") }
