@@ -1,6 +1,7 @@
 package walk
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"fmt"
@@ -28,6 +29,7 @@ import (
 	"github.com/ha-install/ha-install/templates"
 	"github.com/ha-install/ha-install/test/fake/kubeapi"
 	"github.com/ha-install/ha-install/test/fake/sim"
+	"github.com/ha-install/ha-install/test/helper/scenario"
 )
 
 func unreadableSecret(o *Operator) func() {
@@ -151,6 +153,12 @@ func TestStatusTakesThePathsOfTheAPIServers(t *testing.T) {
 			if err := o.Run("ha-install apply INVENTORY", o.Current(), Kill{}); err == nil || !strings.Contains(err.Error(), named) {
 				o.t.Errorf("apply: %v", err)
 			}
+			h := o.World.Host("cp-1")
+			odd := h.Files[keyring.SigningPath].Content
+			o.WayOut()
+			if !slices.ContainsFunc(scenario.KeysAndData(h), func(file string) bool { return bytes.Equal(h.Files[file].Content, odd) }) {
+				o.t.Error("the cure has deleted the only copy of that key")
+			}
 		}},
 		{"another CA for etcd", threeMasters, func(t *testing.T, o *Operator) {
 			const file = templates.PKIDir + "/" + pki.EtcdCACert
@@ -196,7 +204,8 @@ func TestEachSharedFileOfEachMasterIsCompared(t *testing.T) {
 				before := h.Files[file]
 				h.Put(file, 0o600, others[file])
 				o.note("# %s gets another %s", ih.Name, path.Base(file))
-				o.firstCause(o.Status(o.Current()), "master-differs", ih.Name, file, "remove --force INVENTORY "+ih.Name+" && ")
+				o.firstCause(o.Status(o.Current()), "master-differs", ih.Name, file,
+					"remove --force INVENTORY "+ih.Name+" --keep-secrets && ")
 				h.Files[file] = before
 			}
 		}

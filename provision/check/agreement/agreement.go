@@ -124,12 +124,12 @@ func IsEncryption(file string) bool {
 	return !slices.Contains(pki.Names, strings.TrimPrefix(file, templates.PKIDir+"/"))
 }
 
-// Rejoin gives a master the files of the others. It moves its own aside.
+// Rejoin gives a master the files of the others. Its own are moved aside and not wiped, since no other master has them.
 func Rejoin(master string, voters int) advice.Command {
 	if voters <= 3 { // for a moment, etcd can lose no further member
-		return advice.New("ha-install remove --force INVENTORY %s && ha-install apply INVENTORY", master)
+		return advice.New("ha-install remove --force INVENTORY %s --keep-secrets && ha-install apply INVENTORY", master)
 	}
-	return advice.New("ha-install remove INVENTORY %s && ha-install apply INVENTORY", master)
+	return advice.New("ha-install remove INVENTORY %s --keep-secrets && ha-install apply INVENTORY", master)
 }
 
 // Refusal names the first master whose shared files a majority contradicts. It is nil if there is none, or if
