@@ -85,7 +85,10 @@ func mirror(api *kubeapi.Server, namespace, name string) bool {
 // control simulates the controllers and kubelets. DaemonSet pods become ready at once, bare
 // pods succeed, and disruption budgets get a status.
 func control(api *kubeapi.Server) {
-	api.React = func(verb, resource, namespace, _ string) {
+	api.React = func(verb, resource, namespace, name string) {
+		if resource == "daemonsets" && name == "kube-proxy" {
+			restartProxies(api)
+		}
 		if namespace == flannelName {
 			if resource == "daemonsets" && verb == "DELETE" {
 				stopFlannel(api)
@@ -111,36 +114,40 @@ func control(api *kubeapi.Server) {
 		if resource == "daemonsets" && namespace == metav1.NamespaceSystem || resource == "nodes" && verb == "DELETE" {
 			runDaemons(api)
 		}
-		if verb != "POST" {
-			return
+		if verb == "POST" {
+			runProbes(api, resource, namespace)
 		}
-		switch resource {
-		case "daemonsets":
-			for i, name := range api.Names("nodes") {
-				node := strings.TrimPrefix(name, "/")
-				var n corev1.Node
-				typed(api.Peek("nodes", "", node), &n)
-				api.Set("pods", namespace, "probe-"+node, corev1.Pod{
-					ObjectMeta: metav1.ObjectMeta{Labels: map[string]string{"app": "probe"}},
-					Spec:       corev1.PodSpec{NodeName: node},
-					Status: corev1.PodStatus{
-						PodIP:             fmt.Sprintf("10.244.%d.2", i),
-						PodIPs:            podIPs(&n, fmt.Sprintf("10.244.%d.2", i)),
-						Conditions:        []corev1.PodCondition{{Type: corev1.PodReady, Status: corev1.ConditionTrue}},
-						ContainerStatuses: []corev1.ContainerStatus{{State: corev1.ContainerState{Running: &corev1.ContainerStateRunning{}}}},
-					},
-				})
+	}
+}
+
+// runProbes starts the pods of a check of the data path, whose object has just been made.
+func runProbes(api *kubeapi.Server, resource, namespace string) {
+	switch resource {
+	case "daemonsets":
+		for i, name := range api.Names("nodes") {
+			node := strings.TrimPrefix(name, "/")
+			var n corev1.Node
+			typed(api.Peek("nodes", "", node), &n)
+			api.Set("pods", namespace, "probe-"+node, corev1.Pod{
+				ObjectMeta: metav1.ObjectMeta{Labels: map[string]string{"app": "probe"}},
+				Spec:       corev1.PodSpec{NodeName: node},
+				Status: corev1.PodStatus{
+					PodIP:             fmt.Sprintf("10.244.%d.2", i),
+					PodIPs:            podIPs(&n, fmt.Sprintf("10.244.%d.2", i)),
+					Conditions:        []corev1.PodCondition{{Type: corev1.PodReady, Status: corev1.ConditionTrue}},
+					ContainerStatuses: []corev1.ContainerStatus{{State: corev1.ContainerState{Running: &corev1.ContainerStateRunning{}}}},
+				},
+			})
+		}
+	case "pods":
+		for _, name := range api.Names("pods") {
+			pod, ok := strings.CutPrefix(name, namespace+"/ask-")
+			if !ok {
+				continue
 			}
-		case "pods":
-			for _, name := range api.Names("pods") {
-				pod, ok := strings.CutPrefix(name, namespace+"/ask-")
-				if !ok {
-					continue
-				}
-				o := api.Get("pods", namespace, "ask-"+pod)
-				o["status"] = kubeapi.Object{"phase": "Succeeded"}
-				api.Set("pods", namespace, "ask-"+pod, o)
-			}
+			o := api.Get("pods", namespace, "ask-"+pod)
+			o["status"] = kubeapi.Object{"phase": "Succeeded"}
+			api.Set("pods", namespace, "ask-"+pod, o)
 		}
 	}
 }

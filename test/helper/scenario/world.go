@@ -135,7 +135,10 @@ func teachUpgrades(w *sim.World) {
 			func() error { return h.Keep(args[0], "stored/cluster.yaml") }}
 	})
 	w.StepScript("upgrade/addon.sh", func(h *sim.Host, args []string) []func() error {
-		return []func() error{func() error { return h.Addon(args[0], args[1]) }, func() error { return h.Keep(args[0], "stored/"+args[1]+".yaml") }}
+		return []func() error{
+			func() error { return h.UpgradeAddon(args[0], args[1]) },
+			func() error { return h.Keep(args[0], "stored/"+args[1]+".yaml") },
+		}
 	})
 }
 
