@@ -125,6 +125,8 @@ LONGEST := ResumedJoin|TwoHundredHosts|EveryFieldOfItsInventory|NoAddonStands|Ad
 LONGEST := $(LONGEST)|UpgradeOfAnAdopted|UpgradeWhoseScript|DriftIsShown|PlanOfAnUpgradeIsWhat|EveryTurnWaits|CheckedBeforeJoins
 LONGEST := $(LONGEST)|DamagedFilesAreIssued|TimerLastsAsLong|TrustsEveryCertificate|EveryModeFollows|TheOldIPv6VIP
 LONGEST := $(LONGEST)|DrillKilled|DrillRunsEvery|BackupThroughEveryFault|EveryVerbWorksFromFarAway|AnEmptyCredential
+LONGEST := $(LONGEST)|RoundTripsOfEachRepair|MasterFileRollsOut|BadMasterFileStops|RolloutOverwritesNoEdit|KilledRolloutLeftDown
+LONGEST := $(LONGEST)|SoftwareOfAnEarlierProgram|BringNoNewerSoftware|OldestTestedRelease|DefaultsThatHitNothing
 REST := $(LONGEST)|StoppedAnywhere/^rest$$|StoppedAnywhere/./^rest$$
 
 # A sample of the cut points, at a lower priority so that tests with real servers go first.
