@@ -92,7 +92,7 @@ func TestSimulatedHostsMatchRealOnes(t *testing.T) {
 
 func TestSimulatedClustersMatchRealOnes(t *testing.T) {
 	t.Parallel()
-	c, dirs := clusters.WithBackup(clusters.Prod(), ""), scenario.BaseDirs(t) // as the lab's inventory
+	c, dirs := clusters.WithCertificates(clusters.WithBackup(clusters.Prod(), ""), ""), scenario.BaseDirs(t) // as the lab's inventory
 	fakeclock.Run(t, func(t *testing.T) {
 		w := scenario.NewWorld(t, c)
 		w.Slow = true

@@ -65,7 +65,7 @@ func nodes() []Claim {
 			s.put(ctx, scratch+"/bad.toml", 0o644, "nonsense\n")
 			dump := func(file string) []string { return []string{"containerd", "--config", file, "config", "dump"} }
 			return s.ends(ctx, dump("/etc/containerd/config.toml"), dump(scratch+"/bad.toml"), dump(scratch+"/none.toml"))
-		}, "done, exit 1, done"},
+		}, "done, exit 1, exit 1"},
 		{"a kubelet, a controller-manager and a scheduler are healthy", nil, func(ctx context.Context, s *Scene) string {
 			return seen(errors.Join(kube.KubeletHealthz(ctx, s.Host), kube.ControllerManagerHealthz(ctx, s.Host), kube.SchedulerReadyz(ctx, s.Host)))
 		}, "done"},

@@ -150,7 +150,7 @@ var beyond = regexp.MustCompile(strings.Join([]string{
 	`/etc/kubernetes/super-admin\.conf `, // kubeadm init's, which the installer does not use
 	`/etc/haproxy/errors/`,               // Debian's
 	`/etc/keepalived/keepalived\.conf\.sample `,
-	`/etc/systemd/system/lab-`,                                   // the lab's own
-	`/var/lib/ha-install/(backups/|\.?(backup|log)-state\.json)`, // what the timers write, which do not run in the simulator
+	`/etc/systemd/system/lab-`, // the lab's own
+	`/var/lib/ha-install/(backups/|ballast|\.?(backup|log|renewal)-state\.json)`, // what the timers write, which do not run in the simulator
 	`^object `, // kubeadm's, flannel's and the controllers' own
 }, "|"))

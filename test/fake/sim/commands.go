@@ -136,10 +136,10 @@ func (h *Host) run(argv []string, stdin []byte) ([]byte, error) {
 			if !h.hasContainerd() {
 				return nil, h.failure(argv, 127, "not found")
 			}
-			if f, ok := h.Files[argv[2]]; ok && !strings.Contains(string(f.Content), "version = ") {
-				return nil, h.failure(argv, 1, "failed to unmarshal TOML")
+			if f, ok := h.Files[argv[2]]; !ok || !strings.Contains(string(f.Content), "version = ") {
+				return nil, h.failure(argv, 1, "failed to load TOML")
 			}
-			return nil, nil // also without a file
+			return nil, nil
 		}
 	case "keepalived":
 		if len(argv) == 4 && slices.Equal(argv[1:3], []string{"--config-test", "--use-file"}) {
