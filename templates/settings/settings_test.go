@@ -42,13 +42,13 @@ func TestWarnings(t *testing.T) {
 		t.Errorf("without settings: %v %v", refused, warnings)
 	}
 	for s, want := range map[setup]string{
-		{proxy: "mode: ipvs"}:                                              ":20:36: warning: spec.kubeadm.kubeProxyConfiguration.mode: kube-proxy's ipvs mode is deprecated",
-		{api: "v=2 audit-log-path=/var/log/audit.log"}:                     ":17:9: warning: spec.kubeadm.clusterConfiguration.apiServer.extraArgs[1]: the audit log",
-		{api: "enable-admission-plugins=EventRateLimit disable-admission-plugins=NodeRestriction"}:                   "add NodeRestriction",
-		{api: "enable-admission-plugins=NodeRestriction,AlwaysPullImages"}: "bundle's images",
-		{api: "encryption-provider-config=/etc/kubernetes/pki/own.yaml"}:   "backups",
-		{api: "feature-gates=AddedByAPatch=true"}:                          "no feature gate",
-		{scheduler: "leader-elect=false"}:                                  "at the same time",
+		{proxy: "mode: ipvs"}:                          ":20:36: warning: spec.kubeadm.kubeProxyConfiguration.mode: kube-proxy's ipvs mode is deprecated",
+		{api: "v=2 audit-log-path=/var/log/audit.log"}: ":17:9: warning: spec.kubeadm.clusterConfiguration.apiServer.extraArgs[1]: the audit log",
+		{api: "enable-admission-plugins=EventRateLimit disable-admission-plugins=NodeRestriction"}: "add NodeRestriction",
+		{api: "enable-admission-plugins=NodeRestriction,AlwaysPullImages"}:                         "bundle's images",
+		{api: "encryption-provider-config=/etc/kubernetes/pki/own.yaml"}:                           "backups",
+		{api: "feature-gates=AddedByAPatch=true"}:                                                  "no feature gate",
+		{scheduler: "leader-elect=false"}:                                                          "at the same time",
 	} {
 		refused, warnings := Check(s.parse(t, "v1.36.99"))
 		if wantOne(t, s.String(), warnings, want); len(refused) > 0 {

@@ -17,9 +17,9 @@ import (
 
 // The brief status must fit a screen of 100 columns and 24 rows.
 const (
-	briefColumns      = 100
-	briefHostRows     = 8 // with more hosts, those of one role and version share a row
-	briefLines = 23 // the last row is the prompt's
+	briefColumns  = 100
+	briefHostRows = 8  // with more hosts, those of one role and version share a row
+	briefLines    = 23 // the last row is the prompt's
 )
 
 // renderBrief sums up a cluster that passes. It leaves out the columns that can only say "ok".
@@ -111,4 +111,3 @@ func briefRow(st status.Status, hosts []facts.Host) string {
 	}
 	return strings.Join([]string{worst.Name, string(worst.Role), format.OrDash(worst.Version), uptime(worst), fullest(worst), expires}, "\t")
 }
-

@@ -59,8 +59,8 @@ type Seen struct {
 	Gates, Failures                  int
 	Drilled                          []Drilled
 	Charts                           []Chart
-	CutOff int // cells of a drill's table that only scrolling shows
-	URLs []string
+	CutOff                           int // cells of a drill's table that only scrolling shows
+	URLs                             []string
 	PageWidth, WindowWidth           float64 // a page that is wider has to be scrolled sideways
 
 	Requests   []string // other than for the page itself
