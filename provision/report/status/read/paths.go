@@ -32,6 +32,7 @@ type paths struct {
 
 	first, listing sync.Once
 	listed         extensions
+	listedKnown    chan struct{}
 	nodes          []corev1.Node
 	nodesKnown     chan struct{}
 
@@ -40,7 +41,10 @@ type paths struct {
 }
 
 func newPaths(ctx context.Context, s *session.Session) *paths {
-	return &paths{session: s, ctx: ctx, nodesKnown: make(chan struct{}), seen: facts.Paths{Servers: map[string]facts.Server{}}}
+	return &paths{
+		session: s, ctx: ctx, listedKnown: make(chan struct{}), nodesKnown: make(chan struct{}),
+		seen: facts.Paths{Servers: map[string]facts.Server{}},
+	}
 }
 
 // extensions are all that users have added to the API.
@@ -62,7 +66,13 @@ func listExtensions(ctx context.Context, client *kube.Client) (e extensions) {
 
 // extensions are listed once, through the first API server that is ready.
 func (p *paths) extensions(client *kube.Client) extensions {
-	p.listing.Do(func() { p.listed = listExtensions(p.ctx, client) })
+	p.listing.Do(func() {
+		go func() { // the others wait on a channel: the tests' clock stands still while one waits for a lock
+			defer close(p.listedKnown)
+			p.listed = listExtensions(p.ctx, client)
+		}()
+	})
+	<-p.listedKnown
 	return p.listed
 }
 
