@@ -23,6 +23,8 @@ const (
 	installed = "installed"
 )
 
+const tunnelScript = "/usr/local/libexec/hainstall-tunnel.sh"
+
 // unitKind is what a unit needs to start, and what it reads when it does.
 type unitKind struct {
 	needs  []string // files
@@ -43,7 +45,7 @@ func unitKinds() map[string]unitKind {
 		templates.RenewalTimer:         {needs: templates.RenewalUnits()[:2]},
 		templates.RenewalService:       {needs: templates.RenewalUnits()[:2]},
 		templates.ReceiveSocket:        {needs: templates.ReceiveUnits(), config: "/etc/systemd/system"},
-		"hainstall-tunnel.service":     {needs: []string{"/etc/systemd/system/hainstall-tunnel.service"}, config: "/usr/local/libexec"},
+		"hainstall-tunnel.service":     {needs: []string{"/etc/systemd/system/hainstall-tunnel.service"}, config: tunnelScript},
 		"systemd-modules-load.service": {from: "dpkg", config: "/etc/modules-load.d"},
 	}
 	for name := range strings.FieldsSeq("chronyd chrony systemd-timesyncd ntpsec ntpd ntp openntpd ntpd-rs timemaster phc2sys") {
