@@ -11,8 +11,6 @@ linters:
       checks: [all, -QF*, -SA9003, -ST1000, -ST1003, -ST1016, -ST1020, -ST1021, -ST1022, -ST1023]
   exclusions:
     presets: [std-error-handling]
-    rules: # older than this release of the check
-      - {path: provision/workflow/apply/faults_sim_test.go, text: "SA4006: this value of began"}
 issues:
   max-issues-per-linter: 0
   max-same-issues: 0

@@ -7,7 +7,7 @@ import (
 	"slices"
 	"strings"
 
-	"k8s.io/apimachinery/pkg/util/validation"
+	"k8s.io/apimachinery/pkg/api/validate/content"
 
 	"github.com/ha-install/ha-install/inventory/strictyaml"
 )
@@ -200,7 +200,7 @@ func (n inheritance) ssh(s *SSH, from SSH) {
 
 // ValidGroupName reports whether a group may have the name.
 func ValidGroupName(name string) bool {
-	return name != "" && len(validation.IsValidLabelValue(name)) == 0
+	return name != "" && len(content.IsLabelValue(name)) == 0
 }
 
 func (v *validator) groups() {

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"strings"
 
+	"k8s.io/apimachinery/pkg/api/validate/content"
 	"k8s.io/apimachinery/pkg/util/validation"
 
 	"github.com/ha-install/ha-install/inventory/strictyaml"
@@ -11,7 +12,7 @@ import (
 
 // hostName reports a name that a Node cannot have.
 func (v *validator) hostName(path, name string) {
-	const most = validation.LabelValueMaxLength
+	const most = content.LabelValueMaxLength
 	switch usual := strings.TrimSuffix(strings.ToLower(name), "."); {
 	case strings.Contains(name, ".") && allDigits.MatchString(name):
 		v.err(path, strictyaml.Quote(name)+" is an address, not a name", "want a name such as cp-1 or cp-1.example.com")

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 
+	"k8s.io/apimachinery/pkg/api/validate/content"
 	"k8s.io/apimachinery/pkg/util/validation"
 
 	"github.com/ha-install/ha-install/inventory/strictyaml"
@@ -173,12 +174,12 @@ var ownedLabels = []string{
 func (v *validator) labels(path string, labels map[string]string) {
 	for key, value := range labels {
 		at := strictyaml.Child(path, key)
-		switch problems := validation.IsQualifiedName(key); {
+		switch problems := content.IsLabelKey(key); {
 		case len(problems) > 0:
 			v.err(at, strictyaml.Quote(key)+" is not a valid label key", "want [DNS name/]name, such as example.com/rack: at most 63 of letters, digits, \"-\", \"_\", \".\" after the \"/\"")
 		case slices.Contains(ownedLabels, key):
 			v.err(at, key+" is set by Kubernetes itself", "remove it")
-		case len(validation.IsValidLabelValue(value)) > 0:
+		case len(content.IsLabelValue(value)) > 0:
 			v.err(at, strictyaml.Quote(value)+" is not a valid label value", "want at most 63 of letters, digits, \"-\", \"_\", \".\", beginning and ending with a letter or digit")
 		}
 	}
@@ -192,10 +193,10 @@ func (v *validator) taints(path string, taints []Taint) {
 			continue
 		}
 		if v.required(at+".key", taint.Key, "want a key such as example.com/gpu") &&
-			len(validation.IsQualifiedName(taint.Key)) > 0 {
+			len(content.IsLabelKey(taint.Key)) > 0 {
 			v.err(at+".key", strictyaml.Quote(taint.Key)+" is not a valid taint key", "want [DNS name/]name, such as example.com/gpu")
 		}
-		if len(validation.IsValidLabelValue(taint.Value)) > 0 {
+		if len(content.IsLabelValue(taint.Value)) > 0 {
 			v.err(at+".value", strictyaml.Quote(taint.Value)+" is not a valid taint value", "want at most 63 of letters, digits, \"-\", \"_\", \".\"")
 		}
 		const effects = "want one of NoSchedule, PreferNoSchedule, NoExecute"

@@ -5,7 +5,7 @@ import (
 	"slices"
 
 	corev1 "k8s.io/api/core/v1"
-	"k8s.io/apimachinery/pkg/util/validation"
+	"k8s.io/apimachinery/pkg/api/validate/content"
 
 	"github.com/ha-install/ha-install/inventory/strictyaml"
 )
@@ -45,7 +45,7 @@ func (v *validator) labelZones() {
 	}
 }
 
-func validZone(name string) bool { return name != "" && len(validation.IsValidLabelValue(name)) == 0 }
+func validZone(name string) bool { return name != "" && len(content.IsLabelValue(name)) == 0 }
 
 // zone validates the zone of a host or a group.
 func (v *validator) zone(path string, h Host) {

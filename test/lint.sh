@@ -29,6 +29,6 @@ for module in . "$@"; do (
 
 actionlint
 {
-	git diff -z --name-only --diff-filter=d "$since" -- '*.sh' .ci/run
+	git diff -z --name-only -M100% --diff-filter=AM "$since" -- '*.sh' .ci/run
 	git ls-files -z --others --exclude-standard -- '*.sh'
 } | xargs -0 -r shellcheck

@@ -11,6 +11,7 @@ import (
 	"strings"
 	"unicode/utf8"
 
+	"k8s.io/apimachinery/pkg/api/validate/content"
 	"k8s.io/apimachinery/pkg/util/validation"
 
 	"github.com/ha-install/ha-install/inventory"
@@ -238,14 +239,14 @@ func (r *reader) labels(v *value) map[string]string {
 
 func (r *reader) addLabel(labels map[string]string, key string, v *value) {
 	switch {
-	case len(validation.IsQualifiedName(key)) > 0 || !v.isEmpty() && whyUnusable(v, isLabelValue) != "":
+	case len(content.IsLabelKey(key)) > 0 || !v.isEmpty() && whyUnusable(v, isLabelValue) != "":
 		r.note(v.place, "a label is not valid, or not plain text", "it is not carried over")
 	case key != controlPlaneKey: // every master gets it
 		labels[key] = v.text
 	}
 }
 
-func isLabelValue(text string) bool { return len(validation.IsValidLabelValue(text)) == 0 }
+func isLabelValue(text string) bool { return len(content.IsLabelValue(text)) == 0 }
 
 var taintForm = regexp.MustCompile(`^([\w./-]+)(?:=([\w.-]*))?:(NoSchedule|PreferNoSchedule|NoExecute)$`)
 

@@ -172,19 +172,3 @@ func unchanged(t *testing.T, what string, meanwhile func()) {
 	meanwhile()
 	wantSame(t, what, before, onEach(t, baseHosts, clusterFootprint))
 }
-
-// onlyRecorded is unchanged for an apply with another inventory: every master must record that, and nothing else.
-func onlyRecorded(t *testing.T, what string, meanwhile func()) {
-	t.Helper()
-	const record = "/var/lib/ha-install/kubeadm/inventory.json"
-	others := "(" + clusterFootprint + ") | grep -v -e '^" + record + " ' -e '^/var/lib/ha-install/kubeadm '"
-	awaitProbePodsGone(t)
-	before, recorded := onEach(t, baseHosts, others), onEach(t, masters, "cat "+record)
-	meanwhile()
-	wantSame(t, what, before, onEach(t, baseHosts, others))
-	for host, now := range onEach(t, masters, "cat "+record) {
-		if now == recorded[host] {
-			t.Errorf("%s: %s has not recorded the inventory", what, host)
-		}
-	}
-}

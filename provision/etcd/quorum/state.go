@@ -289,10 +289,10 @@ func sortedKeys(m map[string]bool) []string {
 	return keys
 }
 
-// olderVersion compares x.y.z numerically.
+// olderVersion compares x.y.z numerically. A part that is no number counts as 0.
 func olderVersion(a, b string) bool {
 	var x, y [3]int
-	fmt.Sscanf(a, "%d.%d.%d", &x[0], &x[1], &x[2])
-	fmt.Sscanf(b, "%d.%d.%d", &y[0], &y[1], &y[2])
+	_, _ = fmt.Sscanf(a, "%d.%d.%d", &x[0], &x[1], &x[2])
+	_, _ = fmt.Sscanf(b, "%d.%d.%d", &y[0], &y[1], &y[2])
 	return slices.Compare(x[:], y[:]) < 0
 }

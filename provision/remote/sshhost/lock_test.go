@@ -412,7 +412,7 @@ func TestTheLockGivesUpTheBallastOnlyOnAFullDisk(t *testing.T) {
 		t.Fatal(err)
 	}
 	// A sparse file can be larger than the free space.
-	for size, stays := range map[int64]bool{4096: true, int64(disk.Blocks) * int64(disk.Bsize): false} {
+	for size, stays := range map[int64]bool{4096: true, int64(disk.Blocks * uint64(disk.Bsize)): false} {
 		if err := errors.Join(os.WriteFile(ballast, nil, 0o600), os.Truncate(ballast, size)); err != nil {
 			t.Fatal(err)
 		}

@@ -146,7 +146,7 @@ func (r *rootShell) end() <-chan struct{} {
 		defer close(free)
 		r.in.Close()
 		select {
-		case <-r.ended:
+		case <-r.ended: //nolint:errcheck // the shell is closing, however it ends
 		case <-time.After(exitGrace):
 		}
 		r.release()

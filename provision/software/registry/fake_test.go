@@ -104,7 +104,7 @@ func reply(status int, body string, header ...string) http.HandlerFunc {
 			w.Header().Set(header[i], header[i+1])
 		}
 		w.WriteHeader(status)
-		io.WriteString(w, body)
+		_, _ = io.WriteString(w, body)
 	}
 }
 
@@ -145,7 +145,7 @@ func (f *fake) image(as format, platform string, layers ...[]byte) v1.Descriptor
 		if as.layer == types.OCILayerZStd {
 			w, _ = zstd.NewWriter(&packed)
 		}
-		w.Write(data)
+		_, _ = w.Write(data)
 		w.Close()
 		m.Layers = append(m.Layers, f.put("blobs", as.layer, packed.Bytes()))
 	}
@@ -179,8 +179,8 @@ func layer(entries ...string) []byte {
 		if kind == 0 {
 			h.Linkname, h.Size = "", int64(len(word[2]))
 		}
-		w.WriteHeader(h)
-		io.WriteString(w, word[2][:h.Size])
+		_ = w.WriteHeader(h)
+		_, _ = io.WriteString(w, word[2][:h.Size])
 	}
 	w.Close()
 	return buf.Bytes()

@@ -305,13 +305,13 @@ func TestFault35DiskTurnsReadOnly(t *testing.T) {
 	for _, cut := range scenario.Sample(cuts, 4*scenario.FaultsPerKind()) {
 		fakeclock.Run(t, func(t *testing.T) {
 			w := f.World(t, f.Start)
-			calls, began := 0, time.Time{}
+			calls := 0
 			w.Watch(func(m sim.Moment) {
 				if w.Host(cut.Host).ReadOnly && m.Host == cut.Host {
 					t.Errorf("%s: %s wrote to a read-only disk", cut, m.Name)
 				}
 			})
-			began = time.Now()
+			began := time.Now()
 			err := f.Run(t.Context(), w, false, &cut)
 			if err == nil || !w.CutReached() || !strings.Contains(err.Error(), cut.Host) {
 				t.Errorf("%s: struck %t, error %v", cut, w.CutReached(), err)

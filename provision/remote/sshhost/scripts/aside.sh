@@ -1,3 +1,4 @@
+# shellcheck shell=sh
 # Renames $1 to $2 and prints "moved"; prints nothing when there is no $1.
 # Run again after it was cut off, it finds the move done.
 if [ -e "$1" ] || [ -L "$1" ]; then

@@ -1,3 +1,4 @@
+# shellcheck shell=sh
 # The head of a step's main process; the command itself is appended to it.
 dir=${0%/*}
 echo "$(boot) $(date +%s)" >"$dir/began.part" &&
