@@ -163,7 +163,7 @@ func powerOffMasters(t *testing.T) {
 			if s.Quorum.Leader == host {
 				what += ", etcd's leader"
 			}
-			ps := startProbes(t, kubeconfig)
+			ps := startProbes(t, kubeconfig, func(c *probe.Config) { c.Rate = plannedRate() }) // they write on through its boot
 			power(t, host, false)
 			ps.await(t, 100, time.Minute)
 			power(t, host, true)

@@ -38,7 +38,7 @@ const (
 // fullRate is the writes a second of each probe, as in a drill.
 const fullRate = 20
 
-// plannedRate is for planned work, which may fail no write. To serve the full rate, the hosts need three quarters
+// plannedRate is for planned work, and for a master's boot. To serve the full rate, the hosts need three quarters
 // of two cores, and a booting master takes half. Requests then time out, whatever ha-install does.
 func plannedRate() int {
 	switch {
