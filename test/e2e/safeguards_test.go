@@ -5,6 +5,8 @@ package e2e
 import (
 	"testing"
 
+	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
+
 	"github.com/ha-install/ha-install/cmd/cli/exitcode"
 	"github.com/ha-install/ha-install/templates"
 )
@@ -13,12 +15,10 @@ import (
 func safeguards(t *testing.T) {
 	withFlags := func(extraArgs any) string {
 		return writeInventory(t, nil, func(d document) {
-			kubeadm, _ := d.spec()["kubeadm"].(map[string]any)
-			if kubeadm == nil {
-				kubeadm = map[string]any{}
+			err := unstructured.SetNestedField(d.spec(), extraArgs, "kubeadm", "clusterConfiguration", "apiServer", "extraArgs")
+			if err != nil {
+				t.Fatal(err)
 			}
-			kubeadm["clusterConfiguration"] = map[string]any{"apiServer": map[string]any{"extraArgs": extraArgs}}
-			d.spec()["kubeadm"] = kubeadm
 		})
 	}
 	wantPrinted(t, ha(t, "upgrade", "--plan", withFlags(nil)), 0) // an empty section removes nothing
