@@ -33,7 +33,8 @@ func pathFaults() []causedFault {
 			make: func(t *testing.T) {
 				etcdctl(t, "cp-1", "put", secret, "k8s:enc:aescbc:v1:gone:0123456789abcdef0123456789abcdef")
 				path := writeInventory(t, nil, nil)
-				awaitVerdict(t, path, 20*time.Second, "the Secret's name", func(r result) bool { return strings.Contains(r.stdout, secret) })
+				// An API server retries its watch for 30 s before its cache admits the error.
+				awaitVerdict(t, path, 50*time.Second, "the Secret's name", func(r result) bool { return strings.Contains(r.stdout, secret) })
 				ha(t, "reboot", "--plan", path).want(t, 3, "would not get ready again", secret)
 			},
 			undo: func(t *testing.T) { etcdctl(t, "cp-1", "del", secret) }},
