@@ -125,11 +125,11 @@ func (o *Operator) follow(line string) string {
 		o.PowerOff(name[1])
 		return ""
 	}
-	if instead := ifLost.FindStringSubmatch(run); instead != nil && rebuilds && len(o.off()) > 0 { // a host that is off stays off
-		return NextAfter("\nrun: " + instead[1])
-	}
 	if strings.Contains(run, "; --way survivor rebuilds") && !strings.Contains(line, "--way") {
 		return line + " --way survivor"
+	}
+	if instead := ifLost.FindStringSubmatch(run); instead != nil && rebuilds && len(o.off()) > 0 { // a host that is off stays off
+		return NextAfter("\nrun: " + instead[1])
 	}
 	if names := toUnlist.FindStringSubmatch(run); names != nil && rebuilds && strings.HasPrefix(run, names[0]) {
 		o.Drop(strings.Split(names[1], ", ")...)

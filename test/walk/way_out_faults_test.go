@@ -238,6 +238,20 @@ func TestASecondFaultMeetsAnOperation(t *testing.T) {
 			o.BreakKubelet("cp-2")
 			o.killAfter("shutdown INVENTORY", "stop-api")
 		}},
+		{"a worker's kubelet stays stopped while a reboot is interrupted", threeMasters, func(_ *testing.T, o *Operator) {
+			o.killAfter("reboot INVENTORY", "cp-2: reboot")
+			o.mustDamage("w-1", "unit", "kubelet")
+			o.PowerOff("w-1")
+			o.PowerOn("w-1")
+		}},
+		{"half of the masters return to disks from before a restore and an upgrade", fourMasters, func(_ *testing.T, o *Operator) {
+			before := o.World.CopyDisks()
+			o.must("restore INVENTORY --from " + o.Backup())
+			o.toWantedVersion()
+			o.must("upgrade INVENTORY")
+			o.RevertDisk("cp-1", before)
+			o.RevertDisk("cp-2", before)
+		}},
 		{"a balancer loses the unit of HAProxy during an upgrade", threeMasters, func(_ *testing.T, o *Operator) {
 			o.toWantedVersion()
 			o.killAfter("upgrade INVENTORY", "cp-2: upgrade")

@@ -71,9 +71,25 @@ func (c *diagnosis) causes() []facts.Cause {
 	if len(sure)+len(vague) == 0 && c.st.Quorum.State == quorum.NoQuorum { // every member runs, and yet no majority forms
 		sure = []facts.Cause{c.splitCause()}
 	}
+	if len(vague) == 0 {
+		sure = c.splitBeforeUpgrade(sure)
+	}
 	return slices.Concat([]facts.Cause{}, c.inventoryCauses(), sure, c.cordonCauses(), c.oddProcessCauses(),
 		c.extensionCauses(), c.callCauses(), vague, c.stallCauses(),
 		c.uncheckedCauses(), c.backupCauses(), c.policyCauses())
+}
+
+// splitBeforeUpgrade puts members that form no majority before an interrupted upgrade, which needs quorum. Masters that
+// return to a disk from before a recovery and an upgrade show both.
+func (c *diagnosis) splitBeforeUpgrade(causes []facts.Cause) []facts.Cause {
+	onlyUpgrade := len(causes) == 1 && causes[0].Kind == "operation-unfinished" && c.st.Found.Has(gatekeeper.Upgrade)
+	if !onlyUpgrade || c.st.Quorum.State != quorum.NoQuorum || c.st.Found.Has(gatekeeper.Restore) {
+		return causes
+	}
+	if split := c.splitCause(); split.Fixes {
+		return append([]facts.Cause{split}, causes...)
+	}
+	return causes
 }
 
 // accessCauses precede those whose commands need the API.
@@ -174,6 +190,8 @@ func (c *diagnosis) urgency(cause facts.Cause) int {
 	case cause.Kind == string(diagnose.MissingProgram), isDaemon && lacksFile && cause.Command == facts.Apply:
 		return lacksSoftware
 	case cause.Kind == "stopped" && cause.Component == string(diagnose.Containerd): // no operation stops it for long
+		return lacksRuntime
+	case cause.Kind == "stopped" && cause.Component == string(diagnose.Kubelet) && c.st.Found.Has(gatekeeper.Reboot): // it would refuse
 		return lacksRuntime
 	}
 	return 0
