@@ -76,7 +76,7 @@ func TestEveryFieldThatCanHoldASecretHasAMarkedOne(t *testing.T) {
 	without := strings.Fields(`
 		Addon.login Backup.copies BackupCopy.ssh Spec.authentication Spec.registries JWTAuthenticator.claimMappings JWTAuthenticator.issuer
 		JWTAuthenticator.claimValidationRules ClaimMappings.groups ClaimMappings.uid ClaimValidationRule.claim Issuer.audiences
-		Backup.recipients Adoption.patches Group.labels Host.labels Kubeadm.kubeProxyConfiguration`)
+		Alerts.heartbeat Alerts.metricsPort Backup.recipients Adoption.patches Group.labels Host.labels Kubeadm.kubeProxyConfiguration`)
 	refusesLogins := strings.Fields("BackupCopy.endpoint Mirror.files Software.mirrorFor Issuer.url Issuer.discoveryURL")
 	neverSent := strings.Fields("SSH.identityFiles Bastion.identityFiles") // they only sign, so nobody can quote them
 	var schema struct {

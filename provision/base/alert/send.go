@@ -36,8 +36,10 @@ func ParseURL(text string) (*url.URL, error) {
 	if password, has := u.User.Password(); has {
 		redact.AddLogin(u.User.Username(), password)
 	}
-	if len(u.Path) >= shortestToken {
-		redact.Add(u.Path)
+	for _, part := range append(strings.Split(u.Path, "/"), u.Path) { // a receiver's answer may quote only the token
+		if len(part) >= shortestToken {
+			redact.Add(part)
+		}
 	}
 	if u.Scheme == "http" && u.User != nil {
 		return nil, errors.New("its URL has a login, which http:// would send in the clear")
