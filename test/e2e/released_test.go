@@ -17,17 +17,19 @@ import (
 // releasedSuite takes a cluster of an earlier program to today's software, and then to the newest minor.
 func releasedSuite() []part {
 	return []part{
+		{"balancers of an earlier release", takeOverOldBalancers},
 		{"a cluster of the last release", takeOverFromTheRelease},
 		{"newer software within the patch", newerSoftware},
+		{"the new defaults", defaultsAtWork},
 		{"a dropped gate", droppedGate},
 		{"upgrade", upgradeToNewest},
 		{"install", installNewest},
 	}
 }
 
-// takeOverFromTheRelease has running balancers take the name that HAProxy 3.3 needs for their frontend.
-func takeOverFromTheRelease(t *testing.T) {
-	released, err := theLab.Released(t.Context(), "5ae2ec2c", os.Stderr)
+// installBy makes a cluster of the older minor with the program of a commit, and returns its inventory.
+func installBy(t *testing.T, commit string) string {
+	released, err := theLab.Released(t.Context(), commit, os.Stderr)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -36,6 +38,24 @@ func takeOverFromTheRelease(t *testing.T) {
 	if out, err := exec.CommandContext(t.Context(), released, "apply", path).CombinedOutput(); err != nil {
 		t.Fatalf("%v\n%s", err, out)
 	}
+	return path
+}
+
+// takeOverFromTheRelease gives a cluster the protections that restart nothing. The others wait for upgrade.
+func takeOverFromTheRelease(t *testing.T) {
+	const processes = "for name in etcd kube-apiserver kubelet containerd; do pidof $name || true; done"
+	path := installBy(t, lab.ReleasedCommit)
+	before := onEach(t, baseNodes, processes)
+	through(t, path, "the first apply of this program", nil, "apply", path)
+	wantSame(t, "the first apply of this program", before, onEach(t, baseNodes, processes))
+	onEach(t, masters, "systemctl is-active hainstall-backup.timer && systemctl is-active hainstall-renew.timer")
+	onEach(t, baseNodes, "systemctl is-active hainstall-tunnel.service")
+	awaitFaultless(t, path, time.Minute)
+}
+
+// takeOverOldBalancers has running balancers take the name that HAProxy 3.3 needs for their frontend.
+func takeOverOldBalancers(t *testing.T) {
+	path := installBy(t, "5ae2ec2c")
 	const hasOldName = "grep -x 'frontend kube-apiserver' /etc/haproxy/haproxy.cfg"
 	onEach(t, baseHosts[:2], hasOldName)
 	through(t, path, "the first apply of this program", nil, "apply", path)
