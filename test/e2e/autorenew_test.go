@@ -5,6 +5,7 @@ package e2e
 import (
 	"context"
 	"encoding/json"
+	"fmt"
 	"maps"
 	"os"
 	"slices"
@@ -109,14 +110,13 @@ func threeLifetimesAlone(t *testing.T) {
 	})
 	awaitFaultless(t, plain, 3*time.Minute)
 	kubeconfig := kubeconfigOf(t, plain)
-	ha(t, "apply", "--yes", short).want(t, 0)
+	ha(t, "apply", "--yes", short).want(t, 0) // it restarts the masters with short certificates
 	nodes := strings.Fields(kubectl(t, "get", "nodes", "-o", "jsonpath={.items[*].metadata.name}"))
 	ends := func(file string) string { return "openssl x509 -noout -enddate -in " + file }
 	onEach(t, nodes, `[ "$(`+ends("/var/lib/kubelet/pki/kubelet.crt")+`)" = "$(`+ends("/etc/kubernetes/pki/ca.crt")+`)" ]`)
 
-	startWithShortCertificates(t, plain)
+	onEach(t, masters, fmt.Sprintf("! openssl x509 -noout -checkend %.0f -in /etc/kubernetes/pki/apiserver.crt", 2*shortLifetime.Seconds()))
 	ps := startProbes(t, kubeconfig, asTheyAre, fewWrites)
-	onEach(t, masters, "systemctl start hainstall-renew.timer")
 	for range 3 {
 		time.Sleep(shortLifetime) // the API servers close their idle connections to the kubelets meanwhile
 		for _, node := range nodes {
