@@ -25,6 +25,7 @@ type Destination struct {
 // Remote is an open destination.
 type Remote interface {
 	Location
+	bulkLister
 	// Backups lists the cluster's full backups there.
 	Backups(ctx context.Context, cluster string) ([]backup.Entry, error)
 	Close()
@@ -135,8 +136,12 @@ func (s *shipper) pruneRemote(ctx context.Context, now recording) (time.Duration
 		return 0, err
 	}
 	defer at.Close()
-	files, err := listHistories(ctx, at, s.Cluster, func(h History) bool { return h.ClusterID() == now.history.ClusterID() })
+	finder := &draftFinder{Remote: at}
+	files, err := listHistories(ctx, finder, s.Cluster, func(h History) bool { return h.ClusterID() == now.history.ClusterID() })
 	if err != nil {
+		return 0, err
+	}
+	if err := finder.removeDrafts(ctx); err != nil {
 		return 0, err
 	}
 	backups, err := at.Backups(ctx, s.Cluster)

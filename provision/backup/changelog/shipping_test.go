@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"maps"
+	"path"
 	"slices"
 	"strings"
 	"testing"
@@ -153,6 +154,25 @@ func TestSendingGoesOnWhileADayIsPruned(t *testing.T) {
 			t.Errorf("%d files are left, from revision %d on", len(files), files[0].First)
 		}
 	})
+}
+
+func TestAPruningRemovesWhatStoppedUploadsLeft(t *testing.T) {
+	for name, revisions := range map[string][]int64{"in the only group": {101}, "in several groups": {101, groupSize, 3 * groupSize}} {
+		withMasters(t, name, func(t *testing.T, m *masters) {
+			for _, revision := range revisions {
+				m.there.files[path.Join(historyDir("prod", ours), groupOf(revision), ".56AQACJFFKC3.part")] = []byte{0}
+			}
+			m.start(0)
+			m.record(time.Minute)
+			m.there.with(func() {
+				for name := range m.there.files {
+					if strings.HasSuffix(name, partSuffix) {
+						t.Errorf("%s is left", name)
+					}
+				}
+			})
+		})
+	}
 }
 
 func TestAFullDestinationIsStillPruned(t *testing.T) {

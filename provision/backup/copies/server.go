@@ -120,7 +120,16 @@ func (s *server) noSpaceError(dir string, need int64) error {
 // serverReserve is the space that single files leave free, so that they never fill a server's disk.
 const serverReserve = 256 << 20
 
+// put tries twice, because a pruning takes away the drafts that it finds, and a directory with its last file.
 func (s *server) put(ctx context.Context, file string, data []byte) error {
+	err := s.putOnce(ctx, file, data)
+	if errors.Is(err, fs.ErrNotExist) {
+		return s.putOnce(ctx, file, data)
+	}
+	return err
+}
+
+func (s *server) putOnce(ctx context.Context, file string, data []byte) error {
 	dir := path.Dir(file)
 	if err := s.MkdirAll(s.at(dir)); err != nil {
 		return fmt.Errorf("make %s: %w", s.at(dir), err)

@@ -306,6 +306,17 @@ func TestSFTPSilentCorruption(t *testing.T) {
 	}
 }
 
+func TestSFTPSendsAFileAgainWhoseDraftWasPruned(t *testing.T) {
+	s := sshd.New(t, sshd.Options{LosesAFile: true, Room: 1 << 20})
+	dir := t.TempDir()
+	if err := opens(t, sftpAt(t, s, dir)).WriteFile(bg, "prod/log/file", []byte("changes")); err != nil {
+		t.Fatal(err)
+	}
+	if got, err := os.ReadFile(filepath.Join(dir, "prod/log/file")); string(got) != "changes" {
+		t.Errorf("%q, %v", got, err)
+	}
+}
+
 // TestSFTPOtherContents replaces a copy's snapshot with a valid one of the same size from another upload.
 func TestSFTPOtherContents(t *testing.T) {
 	s := sshd.New(t, sshd.Options{})

@@ -16,6 +16,7 @@ type quota struct {
 	left  atomic.Int64
 	hangs chan struct{} // writes over the limit block until it closes; nil: they fail
 	rots  bool
+	loses atomic.Bool // see Options.LosesAFile
 
 	objects bool // see Options.ObjectStorage
 }
@@ -68,6 +69,9 @@ func (q *quota) Filecmd(r *sftp.Request) error {
 	case "Setstat":
 		return os.Chmod(r.Filepath, r.Attributes().FileMode().Perm())
 	case "Rename":
+		if q.loses.Swap(false) {
+			_ = os.Remove(r.Filepath) // the rename reports a missing file
+		}
 		return os.Rename(r.Filepath, r.Target)
 	case "Mkdir":
 		return os.Mkdir(r.Filepath, 0o700)

@@ -38,6 +38,8 @@ type Options struct {
 	Home string
 	// ObjectStorage has SFTP refuse what servers in front of S3 refuse: modes, and renames of a directory or over a file.
 	ObjectStorage bool
+	// LosesAFile removes the first file that SFTP renames, just before that.
+	LosesAFile bool
 }
 
 // Server listens on a loopback address until the test ends.
@@ -66,6 +68,7 @@ func New(t testing.TB, opts Options) *Server {
 		s.opts.HostKeys = []ssh.Signer{NewKey(t)}
 	}
 	s.quota.rots, s.quota.objects = opts.Rots, opts.ObjectStorage
+	s.quota.loses.Store(opts.LosesAFile)
 	s.quota.left.Store(opts.Room)
 	if opts.Hangs {
 		s.quota.hangs = make(chan struct{})
