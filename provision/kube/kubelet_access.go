@@ -3,10 +3,12 @@ package kube
 import (
 	"context"
 	"fmt"
+	"net/http"
 
 	rbacv1 "k8s.io/api/rbac/v1"
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/client-go/rest"
 )
 
 // KubeletAccessBinding is kubeadm's KubeletAPIAdminClusterRoleBindingName.
@@ -25,4 +27,28 @@ func (c *Client) AllowKubeletAccess(ctx context.Context) error {
 		return fmt.Errorf("ClusterRoleBinding %s: %w", KubeletAccessBinding, err)
 	}
 	return nil
+}
+
+// RedialKubelet makes the API server open a new connection to a node's kubelet, and so load a renewed client certificate.
+// client-go then closes all its connections to kubelets, also the one that it is opening (transport.dynamicClientCert),
+// so the answer means nothing. Only a request for an upgrade never takes a connection from the pool, and it needs HTTP/1.1.
+func (c *Client) RedialKubelet(ctx context.Context, node string) error {
+	config := rest.CopyConfig(c.config)
+	config.NextProtos = []string{"http/1.1"}
+	client, err := rest.HTTPClientFor(config)
+	if err != nil {
+		return err
+	}
+	request, err := http.NewRequestWithContext(ctx, http.MethodGet, c.Server+"/api/v1/nodes/"+node+"/proxy/healthz", http.NoBody)
+	if err != nil {
+		return err
+	}
+	request.Close = true
+	request.Header.Set("Connection", "Upgrade")
+	request.Header.Set("Upgrade", "SPDY/3.1")
+	answer, err := client.Do(request)
+	if err != nil {
+		return err
+	}
+	return answer.Body.Close()
 }

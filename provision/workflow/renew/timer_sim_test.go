@@ -153,6 +153,23 @@ func TestWhenTheTimerRenews(t *testing.T) {
 	}
 }
 
+func TestARenewalSpendsTheCallOfAKubeletThatFails(t *testing.T) {
+	t.Parallel()
+	c := scenario.WithoutCA(clusters.Prod())
+	start := scenario.ModifiedState(t, clusters.Prod(), leaving(100*day))
+	fakeclock.Run(t, func(t *testing.T) {
+		w := start.World(t, c)
+		for range 2 { // the second finds nothing to renew
+			if _, err := tick(t.Context(), w, timerOn(w, c, "cp-2"), nil); err != nil {
+				t.Fatal(err)
+			}
+		}
+		if own, other := w.Host("cp-2").KubeletRedials, w.Host("cp-1").KubeletRedials; own != 1 || other != 0 {
+			t.Errorf("its API server dialed a kubelet anew %d times, and another one %d times", own, other)
+		}
+	})
+}
+
 func TestAFailureStaysOnRecordWhileTheTimerWaits(t *testing.T) {
 	t.Parallel()
 	c := scenario.WithoutCA(clusters.Prod())

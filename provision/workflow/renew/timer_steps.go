@@ -94,6 +94,9 @@ func (r *ownRenewal) renew(p ownPlan) phase.Phase {
 			h := r.On(r.self.Name)
 			_, err := host.UploadAll(ctx, h, p.files)
 			r.ForgetClients(r.self.Name)
+			if err == nil {
+				r.loadKubeletClient(ctx)
+			}
 			if err == nil && p.kubelet != nil {
 				err = installKubeletCertificate(ctx, h, p.kubelet, "try-restart")
 			}
@@ -104,6 +107,16 @@ func (r *ownRenewal) renew(p ownPlan) phase.Phase {
 			return err
 		},
 		Gate: proofs, GateTimeout: proofBudget,
+	}
+}
+
+// loadKubeletClient spends the one call of a kubelet that fails after a renewal, so that it is not a user's kubectl logs.
+// If that does not work, the API server loads the certificate by itself within five minutes.
+func (r *ownRenewal) loadKubeletClient(ctx context.Context) {
+	ctx, cancel := context.WithTimeout(ctx, gateBudget)
+	defer cancel()
+	if api, err := r.API(ctx, r.self); err == nil {
+		_ = api.RedialKubelet(ctx, r.self.Name)
 	}
 }
 

@@ -67,6 +67,7 @@ type Host struct {
 	// ForbidsTunnels makes the host's sshd refuse tunnels, as with AllowTcpForwarding no.
 	ForbidsTunnels bool
 	KubeletRejects []string // the masters whose API servers cannot call its kubelet
+	KubeletRedials int      // how often its API server was made to open a new connection to a kubelet
 	// Clock is how far the host's clock is ahead. Filled is extra disk usage in KiB, on a 40 GB
 	// disk that is a quarter full.
 	Clock  time.Duration

@@ -66,13 +66,16 @@ func (h *Host) servePaths(w http.ResponseWriter, r *http.Request) bool {
 		return json.NewEncoder(w).Encode(status) == nil
 	}
 	if rest, proxied := strings.CutSuffix(r.URL.Path, "/proxy/healthz"); proxied {
+		if r.Header.Get("Upgrade") != "" {
+			h.KubeletRedials++
+		}
 		node := h.w.hosts[strings.TrimPrefix(rest, "/api/v1/nodes/")]
 		if node != nil && slices.Contains(node.KubeletRejects, h.name) {
 			return refuse(http.StatusServiceUnavailable, "error trying to reach service: dial tcp "+node.address+":10250: connect: connection refused")
 		}
 		return true
 	}
-	if query := r.URL.Query(); query.Get("fieldSelector") != "metadata.name=ha-install-probe" || query.Get("resourceVersion") != "0" {
+	if r.URL.Query().Get("fieldSelector") != "metadata.name=ha-install-probe" {
 		return false
 	}
 	for _, name := range h.w.API.Names("secrets") {
