@@ -5,6 +5,7 @@ package comeback
 import (
 	"cmp"
 	"context"
+	"strings"
 
 	"github.com/ha-install/ha-install/inventory"
 	"github.com/ha-install/ha-install/provision/base/failure"
@@ -73,6 +74,10 @@ func refusal(ctx context.Context, s *session.Session, ih inventory.Host, collect
 	}
 	unreadable, err := reach.Storage(ctx, client, collections...)
 	for _, u := range unreadable {
+		if u.Stuck && u.Resource == "secrets" && keys.File != "" {
+			locked, _ := keys.FindLocked(ctx, s, ih.Name) // without a name, the refusal stands
+			u.Key = strings.Join(locked.Keys, ", ")
+		}
 		if u.Resource != "secrets" || !keys.Changed { // otherwise the restart is the cure
 			return wouldNotStart(ih, "it cannot read "+cmp.Or(u.Key, "the stored "+u.Resource))
 		}

@@ -20,6 +20,7 @@ import (
 	"k8s.io/client-go/rest"
 
 	"github.com/ha-install/ha-install/provision/kube"
+	"github.com/ha-install/ha-install/templates/timing"
 )
 
 // answering is an API server that answers with the JSON of a value. A Status is an error.
@@ -96,6 +97,41 @@ func TestTheCacheNamesWhatItCannotRead(t *testing.T) {
 		if got != want || err != nil || requests != 1 {
 			t.Errorf("%s: %q after %d requests, %v", message, got, requests, err)
 		}
+	}
+}
+
+func TestACacheThatFallsBehindAloneIsStuck(t *testing.T) {
+	for name, row := range map[string]struct {
+		secrets, others []time.Duration // by request
+		stuck           bool
+	}{
+		"all answer":                   {[]time.Duration{0}, []time.Duration{0}, false},
+		"one cache stays behind":       {[]time.Duration{time.Hour, time.Hour}, []time.Duration{100 * time.Millisecond}, true},
+		"it catches up":                {[]time.Duration{time.Hour, 0}, []time.Duration{0}, false},
+		"the whole server hangs":       {[]time.Duration{time.Hour, time.Hour}, []time.Duration{time.Hour}, false},
+		"the others are nearly as bad": {[]time.Duration{time.Hour, time.Hour}, []time.Duration{time.Second}, false},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			api := answering(func(r *http.Request) any {
+				delays := &row.others
+				if r.URL.Path == Secrets {
+					delays = &row.secrets
+				}
+				delay := (*delays)[0]
+				*delays = (*delays)[1:]
+				if r.URL.Query().Has("resourceVersion") {
+					t.Error("only a consistent list waits for the cache")
+				}
+				if timing.Sleep(r.Context(), delay) != nil {
+					return refusal(http.StatusGatewayTimeout, "late")
+				}
+				return metav1.List{}
+			})
+			found, err := Storage(t.Context(), api.client(), Secrets)
+			if stuck := len(found) == 1 && found[0].Stuck; stuck != row.stuck || err != nil {
+				t.Errorf("%s: %+v, %v", name, found, err)
+			}
+		})
 	}
 }
 

@@ -8,12 +8,14 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+	"time"
 
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/ha-install/ha-install/provision/base/parallel"
 	"github.com/ha-install/ha-install/provision/kube"
+	"github.com/ha-install/ha-install/templates/timing"
 )
 
 // Secrets are what each API server decrypts with its own keys.
@@ -49,6 +51,8 @@ type Unreadable struct {
 	Why      string // in its own words
 	// Several means that it has named more objects, and NeedsPlugin that a KMS plugin has failed, and not the object.
 	Several, NeedsPlugin bool
+	// Stuck means that its cache has stopped following etcd, and does not yet say why.
+	Stuck bool
 }
 
 // nobody names no object, so a cache answers without looking at any.
@@ -64,10 +68,17 @@ var (
 )
 
 // Storage asks whether the API server can read all objects of the collections. No object is read for that. Its
-// watch cache has read every one, stops at the first that fails, and then gives the reason to whoever asks.
+// watch cache has read every one, stops at the first that fails, and then gives the reason to whoever asks. Before it
+// admits an error, it retries for 30 s (MaxInternalErrorRetryDuration). Until then, it only falls behind etcd.
 func Storage(ctx context.Context, client *kube.Client, collections ...string) ([]Unreadable, error) {
 	found, err := parallel.Try(len(collections), collections, func(collection string) ([]Unreadable, error) {
 		why, err := cacheError(ctx, client, collection)
+		if errors.Is(err, errBehind) {
+			if !isStuck(ctx, client, collection) {
+				return nil, ctx.Err() // the server is slow, which other checks say
+			}
+			return []Unreadable{{Resource: path.Base(collection), Why: err.Error(), Stuck: true}}, nil
+		}
 		key := namedKey.FindStringSubmatch(why)
 		if key == nil && (!undecodable.MatchString(why) || strings.Contains(why, "rpc error")) {
 			return nil, err
@@ -82,11 +93,36 @@ func Storage(ctx context.Context, client *kube.Client, collections ...string) ([
 	return slices.Concat(found...), err
 }
 
+// isStuck tells a cache that is stuck from a server that is slow: it stays behind while the cache of another resource keeps up.
+func isStuck(ctx context.Context, client *kube.Client, collection string) bool {
+	const other = "/api/v1/namespaces/default/podtemplates"
+	began := time.Now()
+	var took time.Duration
+	errs := parallel.Map([]string{collection, other}, func(c string) error {
+		_, err := cacheError(ctx, client, c)
+		if c == other {
+			took = time.Since(began)
+		}
+		return err
+	})
+	return errors.Is(errs[0], errBehind) && errs[1] == nil && 2*took < time.Since(began)
+}
+
+// behindAfter is far more than a cache needs to catch up, which asks etcd for its progress every 100 ms. Two such waits
+// fit into a round of status.
+const behindAfter = 1200 * time.Millisecond
+
+var errBehind = errors.New("its cache has stopped following etcd")
+
 // cacheError returns why the watch cache of a collection is not ready, or "". Any other answer of the server is
-// left to the checks of its health.
+// left to the checks of its health. The list is consistent, so it waits until the cache has etcd's revision.
 func cacheError(ctx context.Context, client *kube.Client, collection string) (string, error) {
-	err := get(client, collection).Param("fieldSelector", "metadata.name="+nobody).Param("resourceVersion", "0").Param("limit", "1").
-		Do(ctx).Error()
+	limited, cancel := timing.WithTimeout(ctx, behindAfter, timing.RequestTrips)
+	defer cancel()
+	err := get(client, collection).Param("fieldSelector", "metadata.name="+nobody).Param("limit", "1").Do(limited).Error()
+	if err != nil && limited.Err() != nil && ctx.Err() == nil {
+		return "", errBehind
+	}
 	refusal, answered := errors.AsType[*apierrors.StatusError](err)
 	if !answered {
 		return "", err
@@ -136,6 +172,9 @@ func convert(ctx context.Context, client *kube.Client, collection string) (Failu
 		return failure, err
 	}
 	why, err := cacheError(ctx, client, collection) // a slow list may have other reasons
+	if errors.Is(err, errBehind) {                  // it gives no reason yet
+		return Failure{}, nil
+	}
 	if !strings.Contains(why, sign) {
 		return Failure{}, err
 	}

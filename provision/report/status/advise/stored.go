@@ -44,6 +44,8 @@ func (c *diagnosis) storageCauses() (all []facts.Cause) {
 			cause = cause.FixedBy(advice.Reboot(u.Masters...))
 		case u.NeedsPlugin:
 			cause = cause.ShownBy(diagnose.APIServer.LogCommand(), "Repair its KMS plugin. The objects may be whole.").OnHost()
+		case len(u.Keys) == 0 && u.Stuck:
+			cause = cause.ShownBy(facts.Status, "An API server retries for half a minute, and then names the object that it cannot read.")
 		case len(u.Keys) == 0:
 			cause = cause.ShownBy(diagnose.APIServer.LogCommand(), "It does not name the object. Find that with etcdctl, and delete it.").OnHost()
 		case len(u.Readers) > len(u.Masters) && c.hasOddKeys(u.Masters):

@@ -18,6 +18,7 @@ type Unreadable struct {
 	Readers  []string // that can, and could after a restart
 	// Many means that Keys are only examples, and NeedsPlugin that a KMS plugin fails.
 	Many, NeedsPlugin bool
+	Stuck             bool // no API server says why yet
 	// Cured are those of Masters whose files have the key by now.
 	Cured []string
 }
@@ -30,6 +31,8 @@ func (u Unreadable) String() string {
 	switch {
 	case u.Why == "":
 		return "the keys in the files of " + strings.Join(u.Masters, ", ") + " do not decrypt " + what + ", so a restart would end the API there"
+	case u.Stuck && len(u.Keys) == 0:
+		return apiServers(u.Masters) + " stopped following the changes of " + what + ", and may not get ready after a restart"
 	case len(u.Cured) == len(u.Masters):
 		return apiServers(u.Masters) + " cannot read " + what + " before a restart loads the changed keys"
 	}
@@ -66,6 +69,7 @@ func (c *evaluation) storage() {
 		for _, found := range seen.Unreadable {
 			u := of(found.Resource, h.Name)
 			u.Why, u.Many, u.NeedsPlugin = found.Why, u.Many || found.Several && len(seen.Locked.Keys) < 2, u.NeedsPlugin || found.NeedsPlugin
+			u.Stuck = found.Stuck
 			if found.Key != "" {
 				u.Keys = append(u.Keys, found.Key)
 			}

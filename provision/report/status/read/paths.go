@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"maps"
 	"slices"
 	"strings"
 	"sync"
@@ -313,13 +314,14 @@ func (p *paths) know(a apiState) {
 }
 
 // wait returns all findings, once the hosts have been read. It looks into etcd only for a master whose keys have
-// changed since its API server started, or that cannot read a Secret.
+// changed since its API server started, or if any API server cannot read a Secret.
 func (p *paths) wait(ctx context.Context, st *facts.Cluster) facts.Paths {
 	p.probes.Wait()
 	rotates := len(st.Running) > 0 || st.Found.Has(gatekeeper.SecretsKey)
+	fails := slices.ContainsFunc(slices.Collect(maps.Values(p.seen.Servers)), facts.Server.FailsOnSecrets)
 	suspects := slices.DeleteFunc(slices.Clone(st.Hosts), func(h facts.Host) bool {
-		seen, answered := p.seen.Servers[h.Name]
-		return rotates || !answered || h.Keys.File == "" || !h.Keys.Changed && !seen.FailsOnSecrets()
+		_, answered := p.seen.Servers[h.Name]
+		return rotates || !answered || h.Keys.File == "" || !h.Keys.Changed && !fails
 	})
 	parallel.Range(suspects, func(_ int, h facts.Host) {
 		locked, err := h.Keys.FindLocked(ctx, p.session, h.Name)
