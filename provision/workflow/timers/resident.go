@@ -20,11 +20,10 @@ import (
 	"github.com/ha-install/ha-install/provision/run/resident"
 	"github.com/ha-install/ha-install/provision/workflow/watch"
 	"github.com/ha-install/ha-install/templates"
-	"github.com/ha-install/ha-install/templates/timing"
 )
 
 // Resident is the program that stays on a master, in templates.LogService. It records the log and watches the cluster,
-// as far as each has a configuration.
+// as far as each has a configuration. It always keeps clients from foreign data.
 type Resident struct {
 	BackupConfig, AlertsConfig string // paths
 	Version                    string
@@ -57,17 +56,12 @@ func (r Resident) Run(ctx context.Context) error {
 			r.Tell(err.Error())
 		}
 	}
-	if len(jobs) == 0 { // the schedule has started the unit for a watcher that the next step configures
-		jobs = append(jobs, idle)
+	if alertsErr != nil {
+		guard := watch.Options{Master: watch.Local("this master"), Fence: watch.LocalFence, Tell: r.Tell}
+		jobs = append(jobs, func(ctx context.Context, alive func()) { watch.Guard(ctx, guard, alive) })
 	}
 	runJobs(ctx, jobs, func() { _, _ = daemon.SdNotify(false, daemon.SdNotifyWatchdog) }) // if systemd hears nothing, it restarts the unit
 	return nil
-}
-
-func idle(ctx context.Context, alive func()) {
-	for timing.Sleep(ctx, watch.Period) == nil {
-		alive()
-	}
 }
 
 // runJobs calls feed whenever all jobs have been alive since the last time, so that one cannot hide that the other hangs.
@@ -112,7 +106,7 @@ func LoadWatcher(file string) (o watch.Options, err error) {
 	}
 	receivers := filepath.Join(filepath.Dir(file), path.Base(templates.AlertsReceiversPath))
 	o.Receivers, err = resident.Load(receivers, "ha-install apply INVENTORY", func([]templates.AlertReceiver) error { return nil })
-	o.Master = watch.Local(o.Config.Host)
+	o.Master, o.Fence = watch.Local(o.Config.Host), watch.LocalFence
 	o.IsTrial = ScheduledRun{Config: templates.BackupConfig{Cluster: o.Config.Cluster, Family: inventory.FamilyOf(address)}}.isTrial
 	return o, err
 }

@@ -138,7 +138,7 @@ func (j *judged) etcdFault() alert.Alert {
 	why, cause := strings.Join(j.Quorum.Reasons, "; "), j.cause(func(c facts.Cause) bool { return !c.Vague })
 	switch j.Quorum.State {
 	case quorum.Split:
-		cause = j.causeOfKind("split")
+		cause = j.causeOfKind("split", "member-foreign")
 		return split.at("", cause.Text, cause)
 	case quorum.NoQuorum:
 		return quorumLost.at("", fmt.Sprintf("etcd has no quorum, as seen from %s: %s", j.self, why), cause)

@@ -50,6 +50,7 @@ type observer struct {
 	members *etcd.Members
 	servers apiServers
 	nodes   nodes
+	fence   fence
 
 	own      facts.Host
 	found    gatekeeper.Found

@@ -33,6 +33,8 @@ type Options struct {
 	Master    Master
 	// IsTrial reports whether the cluster is a trial restore. That sends nothing, because the receivers are production's.
 	IsTrial func(context.Context) (bool, error)
+	// Fence closes or opens the API server's port at this master's address. If it is nil, the port stays open.
+	Fence func(ctx context.Context, address string, closed bool) error
 	// Tell gets a line for each delivery, and for each new failure.
 	Tell func(string)
 
@@ -91,6 +93,7 @@ func (w *Watcher) Run(ctx context.Context, alive func()) {
 
 // Close lets the next master send at once, and ends all connections.
 func (w *Watcher) Close(ctx context.Context) {
+	w.openFence(ctx)
 	w.shared.resign(ctx)
 	w.shared.disconnect()
 	w.nodes.stop()
@@ -103,6 +106,7 @@ func (w *Watcher) Round(ctx context.Context, now time.Time) {
 	if ctx.Err() != nil { // all that it has seen is its own end
 		return
 	}
+	w.keepFence(ctx, j.Quorum)
 	w.publish(&j.Cluster)
 	w.updateReport(j)
 	if why := w.whyResting(ctx, j); why != "" {

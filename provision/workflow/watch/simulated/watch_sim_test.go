@@ -296,3 +296,55 @@ func TestAMasterTellsOfBackupsThatFail(t *testing.T) {
 		}
 	})
 }
+
+func TestOnlyAMasterWithForeignDataShutsItsClientsOut(t *testing.T) {
+	t.Parallel()
+	c := clusters.Prod()
+	start := scenario.InstalledState(t, c, c)
+	for name, row := range map[string]struct {
+		fault func(*sim.World)
+		want  string
+	}{
+		"a healthy cluster": {func(*sim.World) {}, ""},
+		"lost quorum":       {func(w *sim.World) { w.Destroy("cp-2"); w.Destroy("cp-3") }, ""},
+		"a restore by hand": {func(w *sim.World) { w.Host("cp-1").RestoreAlone() }, "cp-1"},
+		"on another master": {func(w *sim.World) { w.Host("cp-3").RestoreAlone() }, "cp-3"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			fakeclock.Run(t, func(t *testing.T) {
+				w := start.World(t, c)
+				row.fault(w)
+				fenced := ""
+				for _, ih := range c.ControlPlanes() {
+					if !w.Host(ih.Name).Off() && isFenced(t, w, c, ih) {
+						fenced += ih.Name
+					}
+				}
+				if fenced != row.want {
+					t.Errorf("fenced: %q, want %q", fenced, row.want)
+				}
+			})
+		})
+	}
+}
+
+// isFenced runs a master's guard for three rounds.
+func isFenced(t *testing.T, w *sim.World, c *inventory.Cluster, ih inventory.Host) (was bool) {
+	ctx, cancel := context.WithTimeout(w.Begin(t.Context(), nil), 3*watch.Period)
+	defer cancel()
+	master, err := w.Dial(ctx, c, ih, "")
+	if err != nil {
+		t.Fatal(err)
+	}
+	is := false
+	watch.Guard(ctx, watch.Options{Master: master, Tell: func(string) {}, Fence: func(_ context.Context, address string, closed bool) error {
+		if is, was = closed, was || closed; address != ih.IP().String() {
+			t.Errorf("%s has the address %s", ih.Name, address)
+		}
+		return nil
+	}}, func() {})
+	if is {
+		t.Errorf("the fence of %s has outlasted its process", ih.Name)
+	}
+	return was
+}
