@@ -19,7 +19,7 @@ type Walk struct {
 const diesMeanwhile = "dies meanwhile"
 
 // SimulatedMoves are those that only the simulator can make.
-var SimulatedMoves = append([]string{diesMeanwhile, "disarm"}, troubles...)
+var SimulatedMoves = slices.Concat([]string{diesMeanwhile, "disarm", "remove balancer"}, troubles, degradations)
 
 // troubles leave a host or the cluster running, but sick.
 var troubles = []string{"damage", "kubelet", "fill", "webhook", "timer", "older disk"}
@@ -70,13 +70,13 @@ func (d dice) pick(kinds ...string) Move {
 
 // meeting has a trouble before an operation, or between its two runs. A timer's backup is then restored.
 func (d dice) meeting() []Move {
-	trouble, begin := d.pick(troubles...), d.pick(operations...)
+	trouble, begin := d.pick(slices.Concat(troubles, troubles, degradations)...), d.pick(operations...)
 	if trouble.What == "" || begin.What == "" {
 		return nil
 	}
 	all := []Move{trouble, begin}
 	if _, lasts := moves[begin.What+" finish"]; lasts {
-		if d.IntN(3) > 0 {
+		if d.IntN(3) > 0 && !slices.Contains(degradations, trouble.What) {
 			slices.Reverse(all)
 		}
 		all = append(all, Move{What: begin.What + " finish"})

@@ -89,7 +89,7 @@ var moves = map[string]move{
 	"die":                {5, 0, die},
 	"other dies":         {2, 0, otherDies},
 	"return":             {2, 0, comeBack},
-	"remove balancer":    {0, 15, removeBalancer},
+	"remove balancer":    {1, 15, removeBalancer},
 	"reinstall":          {2, 0, reinstall},
 	"damage":             {4, 0, damage},
 	"kubelet":            {1, 0, breakKubelet},
@@ -98,6 +98,10 @@ var moves = map[string]move{
 	"webhook":            {2, 0, func(o *Operator, _ Move) string { o.GuardNodes(); return "" }},
 	"timer":              {2, 0, func(o *Operator, m Move) string { o.FireTimer(o.masterOf(m)); return "" }},
 	"older disk":         {2, 0, olderDisk},
+	"lost key":           {1, 0, whenWhole((*Operator).loseKey)},
+	"restored alone":     {1, 0, whenWhole((*Operator).restoreAlone)},
+	"other token key":    {1, 0, whenWhole((*Operator).otherTokenKey)},
+	"webhook hangs":      {1, 0, whenWhole((*Operator).hangWebhook)},
 }
 
 // Take makes the moves, and then looks for the way out.

@@ -50,24 +50,9 @@ func strangersFiles(t *testing.T) map[string]string {
 	return files
 }
 
-func (o *Operator) otherTokenKey(master string) {
-	files := strangersFiles(o.t)
-	o.World.MayRotateCA = true // a person does this
-	for _, file := range []string{keyring.SigningPath, keyring.PublicPath} {
-		o.World.Host(master).Put(file, 0o600, files[file])
-	}
-}
-
-// webhookAt intercepts everything, and is served by a stranger.
 func webhookAt(policy admissionv1.FailurePolicyType, is sim.Stranger) situation {
 	return situation{threeMasters, func(o *Operator) func() {
-		const address = "198.51.100.77:443"
-		all := []string{"*"}
-		o.World.Strangers = map[string]sim.Stranger{address: is}
-		o.World.API.Set("mutatingwebhookconfigurations", "", "slow", admissionv1.MutatingWebhookConfiguration{Webhooks: []admissionv1.MutatingWebhook{{
-			Name: "slow.example.com", FailurePolicy: &policy, ClientConfig: admissionv1.WebhookClientConfig{URL: new("https://" + address + "/mutate")},
-			Rules: []admissionv1.RuleWithOperations{{Operations: []admissionv1.OperationType{"*"}, APIGroups: all, Resources: all}},
-		}}})
+		o.addWebhook(policy, is)
 		return func() { o.World.API.Remove("mutatingwebhookconfigurations", "", "slow") }
 	}}
 }

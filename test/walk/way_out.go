@@ -59,6 +59,9 @@ func (o *Operator) adviceOf(st status.Status) string {
 		o.runOnHost(st.Causes[0].RunOn, st.Causes[0].Command)
 		return askAgain
 	}
+	if len(st.Causes) > 0 && o.deleteAsTold(st.Causes[0]) {
+		return askAgain
+	}
 	advice := AdviceOf(st.Causes, st.Unfinished)
 	if advice.AddMaster {
 		o.AddMaster()
