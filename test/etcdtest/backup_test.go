@@ -249,6 +249,30 @@ func (d *during) Read(p []byte) (int, error) {
 	return n, err
 }
 
+// streamWithinATerm begins a snapshot of the leader or a follower. A busy machine may elect another leader after the probe.
+func (c *Cluster) streamWithinATerm(t *testing.T, m *etcd.Members, fromLeader bool) (quorum.Member, *etcd.SnapshotStream) {
+	for range 5 {
+		term := c.Ready(m).Term
+		sources, err := quorum.SnapshotSources(m.Probe(bg, etcd.Options{Hash: true, Inputs: true, ReadOnly: true}))
+		var from quorum.Member
+		var stream *etcd.SnapshotStream
+		if err == nil {
+			from = map[bool]quorum.Member{false: sources[0], true: sources[len(sources)-1]}[fromLeader]
+			stream, err = m.Snapshot(bg, from.Host)
+		}
+		switch stayed := c.Ready(m).Term == term; {
+		case stayed && err != nil:
+			t.Fatal(err)
+		case stayed:
+			return from, stream
+		case err == nil:
+			_ = stream.Close() // nobody reads it
+		}
+	}
+	t.Fatal("no leader stays")
+	return quorum.Member{}, nil
+}
+
 func TestBackupWhileTheLeaderChanges(t *testing.T) {
 	t.Parallel()
 	for _, fromLeader := range []bool{false, true} {
@@ -258,18 +282,7 @@ func TestBackupWhileTheLeaderChanges(t *testing.T) {
 			m := c.Connect()
 			c.Ready(m)
 			c.large(t)
-			sources, err := quorum.SnapshotSources(m.Probe(bg, etcd.Options{Hash: true, Inputs: true, ReadOnly: true}))
-			if err != nil {
-				t.Fatal(err)
-			}
-			from := sources[0]
-			if fromLeader {
-				from = sources[2]
-			}
-			stream, err := m.Snapshot(bg, from.Host)
-			if err != nil {
-				t.Fatal(err)
-			}
+			from, stream := c.streamWithinATerm(t, m, fromLeader)
 			defer stream.Close()
 			moved := false
 			d := &during{stream, 1 << 20, func() {
