@@ -15,6 +15,7 @@ import (
 	"os"
 	"os/signal"
 	"path/filepath"
+	"slices"
 	"syscall"
 	"time"
 
@@ -34,8 +35,8 @@ func main() {
 	p := parts{sizes: []int{10, 50, 200}}
 	flag.IntVar(&p.rounds, "rounds", 3, "how often each side makes the cluster")
 	flag.IntVar(&p.rides, "upgrades", 1, "how often each side upgrades one; a round takes a quarter of an hour")
-	hosts := flag.Int("hosts", 0, "the only cluster size for the part scale, from 7 to 220")
-	only := flag.String("only", "", "making, clusters (making them, and losing the leader), gaps (losing it with a VIP, and with local balancers), upgrades, minors, losses, releases, beside, trips, line, copies, log, alerts, outages, weight or scale: leave the other parts out")
+	hosts := flag.Int("hosts", 0, "the only cluster size for the parts scale and status, from 7 to 220")
+	only := flag.String("only", "", "making, clusters (making them, and losing the leader), gaps (losing it with a VIP, and with local balancers), upgrades, minors, losses, releases, beside, trips, line, copies, log, alerts, outages, status, weight or scale: leave the other parts out")
 	quick := flag.Bool("quick", false, "one round of everything: a look, not a measurement")
 	fast := flag.Bool("fast", false, "give ha-install's clusters spec.failover: fast")
 	flag.DurationVar(&calmPatience, "patience", calmPatience, "how long each run waits for an idle machine")
@@ -52,6 +53,7 @@ func main() {
 		"": {
 			rounds: p.rounds, unplug: true, gaps: p.rounds, rides: p.rides, minors: true, lose: true,
 			releases: true, beside: true, trips: true, line: true, copies: true, log: true, alerts: true, outages: true, weight: true, sizes: p.sizes,
+			status: slices.Max(p.sizes),
 		},
 		"making":   {rounds: p.rounds},
 		"clusters": {rounds: p.rounds, unplug: true},
@@ -68,6 +70,7 @@ func main() {
 		"alerts":   {alerts: true},
 		"outages":  {outages: true},
 		"weight":   {weight: true},
+		"status":   {status: slices.Max(p.sizes)},
 		"scale":    {sizes: p.sizes},
 	}[*only]
 	if !known || p.rounds < 0 || p.rides < 0 || flag.NArg() > 0 {
@@ -97,6 +100,7 @@ type parts struct {
 	alerts   bool  // the time until a receiver knows of a dead master
 	outages  bool  // what follows the death of a host
 	weight   bool  // the repairs of a full cluster
+	status   int   // status beside the last release, also with this many hosts
 	sizes    []int // numbers of hosts
 }
 
@@ -188,6 +192,9 @@ func (b *bench) run(ctx context.Context, p parts) error {
 	}
 	if p.outages && failed == nil {
 		failed = b.outages(ctx, os.Stdout)
+	}
+	if p.status > 0 && failed == nil {
+		failed = b.statusRows(ctx, os.Stdout, p.status)
 	}
 	if p.weight && failed == nil {
 		failed = b.weigh(ctx, os.Stdout)

@@ -27,10 +27,9 @@ var scaleRows = []struct{ title, verb string }{
 
 // size is one cluster size, with a run for each of scaleRows.
 type size struct {
-	hosts       int
-	runs        []run
-	released    run     // the last of them, by the last release
-	statusRatio float64 // to the last release
+	hosts    int
+	runs     []run
+	released run // the last of them, by the last release
 }
 
 // scale grows the lab's cluster to each number of hosts, with light workers.
@@ -86,9 +85,6 @@ func (b *bench) atSize(ctx context.Context, n int, light []lab.LightHost, bundle
 	}
 	var err error
 	s.released, err = b.idleByTheRelease(ctx, n, light[:len(light)-1], bundle)
-	if err == nil {
-		s.statusRatio, err = b.statusBesideTheRelease(ctx, light[:len(light)-1], bundle)
-	}
 	b.result.sizes = append(b.result.sizes, s)
 	if err != nil {
 		return err
@@ -113,25 +109,6 @@ func (b *bench) idleByTheRelease(ctx context.Context, n int, light []lab.LightHo
 		}
 	}
 	return run{}, fmt.Errorf("%s: %w", releasedCommit, err)
-}
-
-// statusBesideTheRelease returns the median ratio of alternating runs.
-func (b *bench) statusBesideTheRelease(ctx context.Context, light []lab.LightHost, bundle string) (float64, error) {
-	released, err := b.released(ctx)
-	var ratios []float64
-	for len(ratios) < idleRuns && err == nil {
-		var now, then run
-		if now, err = b.onFleet(ctx, b.binary, "scale-status", "status", light, bundle); err == nil {
-			then, err = b.onFleet(ctx, released, "scale-status-released", "status", light, bundle)
-		}
-		say("status: %s; by %s: %s", now.cost(), releasedCommit, then.cost())
-		ratios = append(ratios, now.took.Seconds()/then.took.Seconds())
-	}
-	if err != nil {
-		return 0, err
-	}
-	_, median, _ := spread(ratios)
-	return median, nil
 }
 
 // onFleet runs a verb on the lab's hosts and the light ones, once the machine is idle.
@@ -218,9 +195,8 @@ func (r result) scaling(w io.Writer) {
 	if !slices.ContainsFunc(r.sizes, func(s size) bool { return s.released.took > 0 }) {
 		return
 	}
-	var then, ratios, statuses string
+	var then, ratios string
 	for _, s := range r.sizes {
-		statuses += fmt.Sprintf(" %.2f |", s.statusRatio)
 		if s.released.took == 0 {
 			then, ratios = then+" failed |", ratios+" |"
 			continue
@@ -228,7 +204,7 @@ func (r result) scaling(w io.Writer) {
 		then += " " + s.released.cost() + " |"
 		ratios += fmt.Sprintf(" %.2f |", s.runs[len(s.runs)-1].took.Seconds()/s.released.took.Seconds())
 	}
-	_, _ = fmt.Fprintf(w, "| the same by %s |%s | |\n| now, as a ratio to that |%s | |\n| `status`, as a ratio to %[1]s |%[4]s | |\n", releasedCommit, then, ratios, statuses)
+	_, _ = fmt.Fprintf(w, "| the same by %s |%s | |\n| now, as a ratio to that |%s | |\n", releasedCommit, then, ratios)
 }
 
 func (r run) cost() string {

@@ -145,20 +145,25 @@ func (r *heavyRun) install(ctx context.Context) error {
 }
 
 func (r *heavyRun) fill(ctx context.Context) (err error) {
-	if r.size, err = weight.Fill(ctx, r.lab, r.result.masters, fullDatabase*1e6); err != nil {
-		return err
-	}
-	say("the database has %d MB", r.size/1e6)
-	// The controllers need a minute to give each new namespace its objects.
-	err = lab.Await(ctx, "the last namespace's objects", 5*time.Minute, func(ctx context.Context) error {
-		_, err := r.lab.Exec(ctx, r.result.masters[0], "kubectl", "--kubeconfig", "/etc/kubernetes/admin.conf", "--namespace", weight.Namespace(weight.Namespaces-1),
-			"wait", "--for=create", "serviceaccount/default", "configmap/kube-root-ca.crt")
-		return err
-	})
-	if err != nil {
+	if r.size, err = r.fillCluster(ctx); err != nil {
 		return err
 	}
 	return r.timeIdle(ctx, &r.full)
+}
+
+// fillCluster returns the size of the database.
+func (b *bench) fillCluster(ctx context.Context) (int64, error) {
+	size, err := weight.Fill(ctx, b.lab, b.result.masters, fullDatabase*1e6)
+	if err != nil {
+		return 0, err
+	}
+	say("the database has %d MB", size/1e6)
+	// The controllers need a minute to give each new namespace its objects.
+	return size, lab.Await(ctx, "the last namespace's objects", 5*time.Minute, func(ctx context.Context) error {
+		_, err := b.lab.Exec(ctx, b.result.masters[0], "kubectl", "--kubeconfig", "/etc/kubernetes/admin.conf", "--namespace", weight.Namespace(weight.Namespaces-1),
+			"wait", "--for=create", "serviceaccount/default", "configmap/kube-root-ca.crt")
+		return err
+	})
 }
 
 func (r *heavyRun) timeIdle(ctx context.Context, into *idleTimes) error {
