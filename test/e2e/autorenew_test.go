@@ -82,7 +82,7 @@ func renewingThemselves(t *testing.T) {
 
 // suitesThatBreakWhatTimersRepair let certificates expire, fill etcd or a disk, or count the timers. All others have the default.
 var suitesThatBreakWhatTimersRepair = []string{
-	"causes", "declaration", "failures", "keys", "lived-in", "restarts", "sick", "walks", "weight", "weight-planned", "years",
+	"causes", "decay", "declaration", "failures", "keys", "lived-in", "restarts", "sick", "walks", "weight", "weight-planned", "years",
 }
 
 // turnRenewalOff keeps the masters' timers from repairing the certificates and alarms that tests break on purpose.

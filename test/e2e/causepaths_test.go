@@ -33,8 +33,7 @@ func pathFaults() []causedFault {
 			make: func(t *testing.T) {
 				etcdctl(t, "cp-1", "put", secret, "k8s:enc:aescbc:v1:gone:0123456789abcdef0123456789abcdef")
 				path := writeInventory(t, nil, nil)
-				// An API server retries its watch for 30 s before its cache admits the error.
-				awaitVerdict(t, path, 50*time.Second, "the Secret's name", func(r result) bool { return strings.Contains(r.stdout, secret) })
+				wantNamedAtOnce(t, path, secret)
 				ha(t, "reboot", "--plan", path).want(t, 3, "would not get ready again", secret)
 			},
 			undo: func(t *testing.T) { etcdctl(t, "cp-1", "del", secret) }},
@@ -44,6 +43,7 @@ func pathFaults() []causedFault {
 				etcdctl(t, "cp-1", "snapshot", "save", keptDir+"/snapshot")
 				shell(t, "cp-1", fmt.Sprintf(swapData, "cd "+keptDir+"; etcdutl snapshot restore snapshot --data-dir restored; "+
 					"cp -p "+manifestsDir+"etcd.yaml .; sed -i 's|path: /var/lib/etcd$|path: "+keptDir+"/restored|' "+manifestsDir+"etcd.yaml"))
+				wantNoForeignData(t)
 			},
 			undo: runsOn("cp-1", fmt.Sprintf(swapData, "cp -p "+keptDir+"/etcd.yaml "+manifestsDir))},
 		{name: "a master has another key for tokens", kind: "master-differs", host: "cp-2", says: "sa.key", answer: "cp-2",
@@ -51,6 +51,23 @@ func pathFaults() []causedFault {
 		{name: "a webhook that fails open hangs", kind: "webhook-hangs", says: "hangs.example.com", make: hangWebhook,
 			undo: runsKubectl("$k delete --ignore-not-found validatingwebhookconfiguration hangs")},
 	}
+}
+
+// wantNamedAtOnce gives status one run.
+func wantNamedAtOnce(t *testing.T, path, name string) {
+	t.Helper()
+	if r := ha(t, "status", "--timeout", "15s", path); !strings.Contains(firstCause.FindString(r.stdout), name) {
+		t.Errorf("the first status does not name %s:\n%s", name, r.tail())
+	}
+}
+
+// wantNoForeignData waits until cp-1 serves its own data, and then reads what only the majority has, through the endpoint.
+func wantNoForeignData(t *testing.T) {
+	const k = "kubectl --kubeconfig /etc/kubernetes/admin.conf --request-timeout 5s "
+	awaitWithin(t, "a write to the majority", time.Minute, "cp-2", k+"--server https://"+addressOf(t, "cp-2")+":6443 create configmap majority")
+	defer shell(t, "cp-2", k+"delete configmap majority")
+	awaitWithin(t, "cp-1 to shut its clients out", 2*time.Minute, "cp-1", "iptables -S INPUT | grep -q 'dport 6443 -j REJECT'")
+	shell(t, "cp-2", "sleep 3; for i in $(seq 12); do "+k+"get configmap majority || exit; done")
 }
 
 func otherTokenKey(t *testing.T) {

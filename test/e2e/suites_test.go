@@ -97,16 +97,17 @@ func suites() map[string][]part {
 			{"every live item", everyLiveItem},
 			{"every item", everyDeclaredItem}, // last: it leaves timers
 		},
-		"sick": sickSuite(),
-		"causes": {
+		"sick":   sickSuite(),
+		"causes": {fresh, {"causes", causes}},
+		"decay": {
 			fresh,
 			{"no false alarm", noFalseAlarm}, // first: status warns of restarts for an hour
 			{"a stalled disk", aStalledDisk},
 			{"swap at the next boot", swapAtTheNextBoot},
 			{"an expired kubeconfig", anExpiredKubeconfig},
-			{"causes", causes},
 			{"decayed nodes", decayedNodes},
 		},
+		"no-false-alarm": {{"status beside tenants", noFalseAlarmWithTenants}},
 		"manual": {
 			{"a calm install", calmInstall},
 			{"status on one screen", statusOnOneScreen},
