@@ -101,34 +101,35 @@ func TestTheCacheNamesWhatItCannotRead(t *testing.T) {
 }
 
 func TestACacheThatFallsBehindAloneIsStuck(t *testing.T) {
+	const never, fromEtcd = time.Hour, 3 * time.Second
 	for name, row := range map[string]struct {
-		secrets, others []time.Duration // by request
-		stuck           bool
+		secrets, others, roundTrip time.Duration
+		want                       string
 	}{
-		"all answer":                   {[]time.Duration{0}, []time.Duration{0}, false},
-		"one cache stays behind":       {[]time.Duration{time.Hour, time.Hour}, []time.Duration{100 * time.Millisecond}, true},
-		"it catches up":                {[]time.Duration{time.Hour, 0}, []time.Duration{0}, false},
-		"the whole server hangs":       {[]time.Duration{time.Hour, time.Hour}, []time.Duration{time.Hour}, false},
-		"the others are nearly as bad": {[]time.Duration{time.Hour, time.Hour}, []time.Duration{time.Second}, false},
+		"all answer":                             {0, 0, 0, "<nil>"},
+		"a busy server":                          {2 * time.Second, 2 * time.Second, 0, "<nil>"},
+		"one cache stays behind":                 {fromEtcd, 100 * time.Millisecond, 0, "stuck"},
+		"far away, the server reads etcd for it": {fromEtcd, 600 * time.Millisecond, 600 * time.Millisecond, "stuck"},
+		"the whole server hangs":                 {never, never, 0, "secrets: " + errLate.Error()},
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			api := answering(func(r *http.Request) any {
-				delays := &row.others
-				if r.URL.Path == Secrets {
-					delays = &row.secrets
-				}
-				delay := (*delays)[0]
-				*delays = (*delays)[1:]
 				if r.URL.Query().Has("resourceVersion") {
 					t.Error("only a consistent list waits for the cache")
 				}
-				if timing.Sleep(r.Context(), delay) != nil {
+				if timing.Sleep(r.Context(), map[bool]time.Duration{true: row.secrets, false: row.others}[r.URL.Path == Secrets]) != nil {
 					return refusal(http.StatusGatewayTimeout, "late")
 				}
 				return metav1.List{}
 			})
-			found, err := Storage(t.Context(), api.client(), Secrets)
-			if stuck := len(found) == 1 && found[0].Stuck; stuck != row.stuck || err != nil {
+			ctx := timing.WithLink(t.Context())
+			timing.LinkOf(ctx).Record("cp-1", row.roundTrip)
+			found, err := Storage(ctx, api.client(), Secrets)
+			got := fmt.Sprint(err)
+			if len(found) == 1 && found[0].Stuck {
+				got = "stuck"
+			}
+			if !strings.Contains(got, row.want) {
 				t.Errorf("%s: %+v, %v", name, found, err)
 			}
 		})

@@ -8,14 +8,11 @@ import (
 	"regexp"
 	"slices"
 	"strings"
-	"time"
 
-	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/ha-install/ha-install/provision/base/parallel"
 	"github.com/ha-install/ha-install/provision/kube"
-	"github.com/ha-install/ha-install/templates/timing"
 )
 
 // Secrets are what each API server decrypts with its own keys.
@@ -55,9 +52,6 @@ type Unreadable struct {
 	Stuck bool
 }
 
-// nobody names no object, so a cache answers without looking at any.
-const nobody = "ha-install-probe"
-
 var (
 	// The first is from etcd3.store, and the second from storage.StorageError.
 	namedKey = regexp.MustCompile(`unable to transform key "(/[^"\\]+)"|corrupt object, Code: \d+, Key: (/[^,\s]+),`)
@@ -72,11 +66,8 @@ var (
 // admits an error, it retries for 30 s (MaxInternalErrorRetryDuration). Until then, it only falls behind etcd.
 func Storage(ctx context.Context, client *kube.Client, collections ...string) ([]Unreadable, error) {
 	found, err := parallel.Try(len(collections), collections, func(collection string) ([]Unreadable, error) {
-		why, err := cacheError(ctx, client, collection)
-		if errors.Is(err, errBehind) {
-			if !isStuck(ctx, client, collection) {
-				return nil, ctx.Err() // the server is slow, which other checks say
-			}
+		why, err := askCache(ctx, client, collection)
+		if errors.Is(err, errStuck) {
 			return []Unreadable{{Resource: path.Base(collection), Why: err.Error(), Stuck: true}}, nil
 		}
 		key := namedKey.FindStringSubmatch(why)
@@ -91,44 +82,6 @@ func Storage(ctx context.Context, client *kube.Client, collections ...string) ([
 		return []Unreadable{u}, nil
 	})
 	return slices.Concat(found...), err
-}
-
-// isStuck tells a cache that is stuck from a server that is slow: it stays behind while the cache of another resource keeps up.
-func isStuck(ctx context.Context, client *kube.Client, collection string) bool {
-	const other = "/api/v1/namespaces/default/podtemplates"
-	began := time.Now()
-	var took time.Duration
-	errs := parallel.Map([]string{collection, other}, func(c string) error {
-		_, err := cacheError(ctx, client, c)
-		if c == other {
-			took = time.Since(began)
-		}
-		return err
-	})
-	return errors.Is(errs[0], errBehind) && errs[1] == nil && 2*took < time.Since(began)
-}
-
-// behindAfter is far more than a cache needs to catch up, which asks etcd for its progress every 100 ms. Two such waits
-// fit into a round of status.
-const behindAfter = 1200 * time.Millisecond
-
-var errBehind = errors.New("its cache has stopped following etcd")
-
-// cacheError returns why the watch cache of a collection is not ready, or "". Any other answer of the server is
-// left to the checks of its health. The list is consistent, so it waits until the cache has etcd's revision.
-func cacheError(ctx context.Context, client *kube.Client, collection string) (string, error) {
-	limited, cancel := timing.WithTimeout(ctx, behindAfter, timing.RequestTrips)
-	defer cancel()
-	err := get(client, collection).Param("fieldSelector", "metadata.name="+nobody).Param("limit", "1").Do(limited).Error()
-	if err != nil && limited.Err() != nil && ctx.Err() == nil {
-		return "", errBehind
-	}
-	refusal, answered := errors.AsType[*apierrors.StatusError](err)
-	if !answered {
-		return "", err
-	}
-	_, why, _ := strings.Cut(refusal.Error(), "storage is (re)initializing: ")
-	return why, nil
 }
 
 // onlyMetadata keeps the content of an object off the link.
@@ -172,7 +125,7 @@ func convert(ctx context.Context, client *kube.Client, collection string) (Failu
 		return failure, err
 	}
 	why, err := cacheError(ctx, client, collection) // a slow list may have other reasons
-	if errors.Is(err, errBehind) {                  // it gives no reason yet
+	if errors.Is(err, errLate) {                    // it gives no reason yet
 		return Failure{}, nil
 	}
 	if !strings.Contains(why, sign) {

@@ -34,7 +34,9 @@ func (c *diagnosis) storageCauses() (all []facts.Cause) {
 	for _, u := range c.verdict.Unreadable {
 		first := c.host(u.Masters[0])
 		cause := facts.Cause{Kind: "stored-unreadable", Host: first.Name, Component: string(diagnose.APIServer), Text: u.String()}
-		cause.LastWords = u.Why
+		if !u.Stuck {
+			cause.LastWords = u.Why
+		}
 		listKeys := advice.New("grep name: %s", first.Keys.File)
 		restart := advice.Say(" Then restart the API servers: ").Run(advice.Reboot(u.Masters...))
 		switch {
