@@ -134,7 +134,12 @@ func TestStatusTakesThePathsOfTheAPIServers(t *testing.T) {
 			o.otherTokenKey("cp-1")
 			const named = "cp-1 differs from cp-2, cp-3 in " + keyring.SigningPath + ", " + keyring.PublicPath
 			o.firstCause(o.Status(o.Current()), "master-differs", "cp-1", named)
-			o.refuses("reboot INVENTORY", o.Current(), named)
+			for _, line := range []string{"reboot INVENTORY", "certs rotate-ca INVENTORY"} {
+				o.refuses(line, o.Current(), named)
+			}
+			successor := o.AddMaster()
+			o.refuses("replace --with "+successor+" INVENTORY cp-2", o.Current(), named)
+			o.Drop(successor)
 			if err := o.Run("ha-install apply INVENTORY", o.Current(), Kill{}); err == nil || !strings.Contains(err.Error(), named) {
 				o.t.Errorf("apply: %v", err)
 			}

@@ -87,9 +87,7 @@ func EnsureSecrets(k *Kit) phase.Phase {
 		Done: func(ctx context.Context) (bool, error) {
 			found, err := findSecrets(ctx, k)
 			if err != nil && k.Established && k.BackupSecrets == nil {
-				if odd := agreement.Refusal(ctx, k.Session); odd != nil { // it names the file and the master
-					err = odd
-				}
+				err = NamingTheOdd(ctx, k.Session, err)
 			}
 			if k.Secrets = found; found != nil {
 				tellTrustedIssuers(ctx, found.CA)
@@ -113,6 +111,22 @@ func EnsureSecrets(k *Kit) phase.Phase {
 		},
 		Explain: func(ctx context.Context) ([]phase.Change, error) { return explainSecrets(ctx, k) },
 	}
+}
+
+// NamingTheOdd replaces an error about the masters' secrets by one that names the file and the master, if a majority can tell.
+func NamingTheOdd(ctx context.Context, s *session.Session, err error) error {
+	if odd := agreement.Refusal(ctx, s); odd != nil {
+		return odd
+	}
+	return err
+}
+
+// RequireAgreement makes the refusal of EnsureSecrets before the steps that come ahead of it.
+func RequireAgreement(ctx context.Context, k *Kit) error {
+	if _, err := EnsureSecrets(k).Done(ctx); errors.As(err, new(*failure.ConflictError)) {
+		return err
+	}
+	return nil
 }
 
 // givenOrNewCA reports whether it has generated the set, or a part of it.

@@ -80,7 +80,7 @@ func (s overSSH) CommonSecrets(ctx context.Context) (*node.Secrets, error) {
 	}
 	for _, name := range names[1:] {
 		if err := node.RequireSameSecrets(names[0], name, found[names[0]], found[name]); err != nil {
-			return nil, err
+			return nil, node.NamingTheOdd(ctx, s.Session, err)
 		}
 	}
 	return found[names[0]], nil

@@ -128,7 +128,10 @@ func (h *handOver) begin(ctx context.Context) error {
 		}
 		h.removals = append(h.removals, r)
 	}
-	return h.FindStartingPoint(ctx)
+	if err := h.FindStartingPoint(ctx); err != nil {
+		return err
+	}
+	return node.RequireAgreement(ctx, h.Kit)
 }
 
 // rehearse finds what would stop a drain, such as a local volume, before any host joins.

@@ -66,7 +66,7 @@ func (r *replacement) surveyTarget(ctx context.Context) (err error) {
 		return err
 	}
 	// Otherwise only the join would refuse, after the removal.
-	if _, err := node.EnsureSecrets(r.target).Done(ctx); errors.As(err, new(*failure.ConflictError)) {
+	if err := node.RequireAgreement(ctx, r.target); err != nil {
 		return err
 	}
 	return safeguard.BeforeApply(ctx, r.target.Session)

@@ -101,7 +101,7 @@ func (r *rotation) newRotation(ctx context.Context) (*pki.Rotation, error) {
 		if old == nil {
 			old = own
 		} else if err := node.RequireSameSecrets(masters[0].Name, ih.Name, &node.Secrets{CA: old}, &node.Secrets{CA: own}); err != nil {
-			return nil, err
+			return nil, node.NamingTheOdd(ctx, r.Session, err)
 		}
 	}
 	var given func(string) ([]byte, error)
