@@ -141,11 +141,13 @@ func Refusal(ctx context.Context, s *session.Session) *failure.ConflictError {
 		return Settled(ih.Name, Sums(files, seen), s.Admission().Found), err
 	}
 	sums, _ := session.Gather(ctx, s, s.Connected(masters), read) // a master that does not answer has no vote
-	for _, odd := range Compare(sums, len(masters)) {
+	joined := slices.DeleteFunc(inventory.HostNames(masters), func(name string) bool { return slices.Contains(s.Admission().Found.Bare, name) })
+	voters := len(joined)
+	for _, odd := range Compare(sums, voters) {
 		if odd.Master == "" {
 			continue
 		}
-		run := Rejoin(odd.Master, len(masters)).String()
+		run := Rejoin(odd.Master, voters).String()
 		if slices.ContainsFunc(odd.Items, IsEncryption) { // some Secrets may need its key
 			run = "ha-install status INVENTORY, which says how to repair it"
 		}
