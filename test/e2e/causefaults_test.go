@@ -86,7 +86,7 @@ func unitFaults() []causedFault {
 	}
 }
 
-const tellHAProxy = `backend=$(sed -n 's/^backend //p' /etc/haproxy/haproxy.cfg | head -n 1)
+const tellHAProxy = `backend=$(sed -n 's/^ *default_backend //p' /etc/haproxy/haproxy.cfg)
 socket=$(awk '$1 == "stats" && $2 == "socket" { print $3; exit }' /etc/haproxy/haproxy.cfg)
 perl -MIO::Socket::UNIX -e '$s = IO::Socket::UNIX->new(shift) or die $!; print $s "@ARGV\n"; print <$s>' "$socket" set server "$backend/cp-2" state %s`
 
