@@ -42,14 +42,15 @@ const confDir = "/etc/kubernetes"
 
 // The kubelet's files. KubeletClient is a symlink to its newest client certificate.
 const (
-	KubeletDir    = "/var/lib/kubelet/pki"
-	KubeletClient = KubeletDir + "/kubelet-client-current.pem"
-	KubeletServer = KubeletDir + "/kubelet.crt"
+	KubeletDir       = "/var/lib/kubelet/pki"
+	KubeletClient    = KubeletDir + "/kubelet-client-current.pem"
+	KubeletServer    = KubeletDir + "/kubelet.crt"
+	KubeletServerKey = KubeletDir + "/kubelet.key"
 )
 
 // NewKubeletServer is the shell command that has a kubelet make a new serving certificate. It does
 // not start with a key alone.
-const NewKubeletServer = "rm -f " + KubeletServer + " " + KubeletDir + "/kubelet.key && systemctl restart kubelet"
+const NewKubeletServer = "rm -f " + KubeletServer + " " + KubeletServerKey + " && systemctl restart kubelet"
 
 // CAs are the certificates of the CA set.
 var CAs = []File{pkiPath("ca", "", "", ""), pkiPath("etcd/ca", "", "", ""), pkiPath("front-proxy-ca", "", "", "")}

@@ -2,7 +2,11 @@ package node
 
 import (
 	"context"
+	"crypto/ecdsa"
+	"crypto/elliptic"
+	"crypto/rand"
 	"crypto/x509"
+	"errors"
 	"fmt"
 	"net/netip"
 	"slices"
@@ -10,6 +14,7 @@ import (
 	"time"
 
 	certutil "k8s.io/client-go/util/cert"
+	"k8s.io/client-go/util/keyutil"
 
 	"github.com/ha-install/ha-install/inventory"
 	"github.com/ha-install/ha-install/provision/base/phase"
@@ -70,6 +75,9 @@ func sign(k *Kit, ih inventory.Host, rule ServingCertRule) phase.Phase {
 	change := phase.Change{Kind: phase.ChangeCertificate, Name: certs.KubeletServer, Text: "signed with the cluster's CA", Withheld: phase.WithheldGenerated}
 	done := func(ctx context.Context) (_ bool, err error) {
 		old, err = read(ctx, k.On(ih.Name))
+		if errors.Is(err, errDamaged) {
+			return false, nil
+		}
 		if old == nil {
 			return true, err
 		}
@@ -80,6 +88,9 @@ func sign(k *Kit, ih inventory.Host, rule ServingCertRule) phase.Phase {
 	return phase.Phase{
 		Name: "serving-certificate", Host: ih.Name, Done: done,
 		Do: func(ctx context.Context) error {
+			if old == nil {
+				return replacePair(ctx, k, ih)
+			}
 			signed, err := k.Secrets.CA.NodeCertificate(time.Now(), ih.Name, ServingAddresses(ih), old.PublicKey)
 			if err == nil {
 				_, err = k.On(ih.Name).Upload(ctx, host.File{Path: certs.KubeletServer, Mode: 0o644, Content: signed})
@@ -103,6 +114,30 @@ func sign(k *Kit, ih inventory.Host, rule ServingCertRule) phase.Phase {
 	}
 }
 
+// replacePair is for a damaged certificate, which no longer tells the public key. The key comes first, so that a
+// killed run leaves the damage for the next one to find.
+func replacePair(ctx context.Context, k *Kit, ih inventory.Host) error {
+	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
+	if err != nil {
+		return err
+	}
+	private, err := keyutil.MarshalPrivateKeyToPEM(key)
+	if err != nil {
+		return err
+	}
+	signed, err := k.Secrets.CA.NodeCertificate(time.Now(), ih.Name, ServingAddresses(ih), key.Public())
+	if err != nil {
+		return err
+	}
+	if _, err := k.On(ih.Name).Upload(ctx, host.File{Path: certs.KubeletServerKey, Mode: 0o600, Content: private}); err != nil {
+		return err
+	}
+	_, err = k.On(ih.Name).Upload(ctx, host.File{Path: certs.KubeletServer, Mode: 0o644, Content: signed})
+	return err
+}
+
+var errDamaged = errors.New("it is damaged")
+
 // read returns nil if the kubelet has no such file, because it is configured with another.
 func read(ctx context.Context, h host.Reader) (*x509.Certificate, error) {
 	data, err := system.ReadOptional(ctx, h, certs.KubeletServer)
@@ -111,7 +146,7 @@ func read(ctx context.Context, h host.Reader) (*x509.Certificate, error) {
 	}
 	chain, err := certutil.ParseCertsPEM(data)
 	if err != nil {
-		return nil, fmt.Errorf("%s: %w\nrun: on %s, as root: %s", certs.KubeletServer, err, h.Name(), certs.NewKubeletServer)
+		return nil, fmt.Errorf("%s: %w: %w", certs.KubeletServer, errDamaged, err)
 	}
 	return chain[0], nil
 }

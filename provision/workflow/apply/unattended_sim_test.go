@@ -2,6 +2,7 @@ package apply_test
 
 import (
 	"crypto/rand"
+	"crypto/tls"
 	"crypto/x509"
 	"encoding/pem"
 	"slices"
@@ -97,6 +98,24 @@ func TestApplyMakesAKubeletsCertificateLastAsLongAsTheCA(t *testing.T) {
 			if end := first(t, w, name, certs.KubeletServer).NotAfter; !end.Equal(first(t, w, "cp-1", certs.CAs[0].Path).NotAfter) {
 				t.Errorf("that of %s expires on %s", name, end)
 			}
+		}
+	})
+}
+
+func TestApplyReplacesADamagedServingCertificate(t *testing.T) {
+	t.Parallel()
+	appliesOnce(t, func(_ *testing.T, w *sim.World) {
+		w.Host("w-1").Put(certs.KubeletServer, 0o644, "cut")
+	}, []string{"w-1: serving-certificate"}, func(t *testing.T, w *sim.World) {
+		files := w.Host("w-1").Files
+		pair, err := tls.X509KeyPair(files[certs.KubeletServer].Content, files[certs.KubeletServerKey].Content)
+		if err != nil {
+			t.Fatal(err)
+		}
+		trusted := x509.NewCertPool()
+		trusted.AppendCertsFromPEM(files[certs.CAs[0].Path].Content)
+		if _, err := pair.Leaf.Verify(x509.VerifyOptions{Roots: trusted, DNSName: "w-1"}); err != nil {
+			t.Error(err)
 		}
 	})
 }

@@ -14,9 +14,10 @@ func (d hostDiagnosis) damageCauses() (all []facts.Cause) {
 		cause := d.cause(string(diagnose.BadCertificateFile), found.Text)
 		switch {
 		case !found.Needed && !d.hidesHealth(found.File):
+		case found.File == certs.KubeletServer && d.st.Adopted:
+			all = append(all, cause.FixedBy(advice.New(certs.NewKubeletServer)).OnHost().Noting("The kubelet then makes a new one."))
 		case found.File == certs.KubeletServer:
-			all = append(all, cause.FixedBy(advice.New(certs.NewKubeletServer)).OnHost().
-				Advising(advice.Say("The kubelet then makes a new one, and ").Run(facts.Apply).Say(" signs it.")))
+			all = append(all, cause.FixedBy(facts.Apply))
 		case found.Renewable():
 			all = append(all, cause.FixedBy(facts.Renew))
 		default:

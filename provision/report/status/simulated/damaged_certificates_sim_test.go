@@ -33,7 +33,7 @@ func TestADamagedCertificateIsNamedBeforeItsComponentRestarts(t *testing.T) {
 		{"cp-2", pki + "etcd/healthcheck-client.crt", 100, ""},
 		{"cp-2", pki + "etcd/peer.key", 100, "peer.crt or its key is missing or damaged: ha-install certs renew"},
 		{"w-1", pki + "ca.crt", 0, "pki/ca.crt is damaged: ls"},
-		{"cp-1", certs.KubeletServer, 100, "kubelet.crt is damaged: rm -f"},
+		{"cp-1", certs.KubeletServer, 100, "kubelet.crt is damaged: ha-install apply"},
 		{"cp-2", pki + "sa.key", 100, "sa.key is missing or damaged: ls"},
 		{"cp-3", pki + "ca.key", -1, "pki/ca.key is missing or damaged: ls"},
 		{"cp-3", pki + "etcd/ca.key", 0, ""},
