@@ -100,7 +100,7 @@ func podFaults() []causedFault {
 		causedFault{name: "the API server has a bad flag", kind: "bad-configuration", host: "cp-2", says: "unknown flag: --no-such-flag"}.
 			withFile(manifestsDir+"kube-apiserver.yaml", `sed -i 's/^\( *- \)kube-apiserver$/&\n\1--no-such-flag/' $f`, reread),
 		causedFault{name: "the API server lacks memory", kind: "out-of-memory", host: "cp-2", says: "the kernel kills it for lack of memory; its limit is 84 MB"}.
-			withFile(manifestsDir+"kube-apiserver.yaml", `sed -i 's/^    resources:$/&\n      limits: {memory: 80Mi}/' $f`, reread),
+			withFile(manifestsDir+"kube-apiserver.yaml", `sed -i -e 's/^    resources:$/&\n      limits: {memory: 80Mi}/' -e '/^        memory:/d' $f`, reread),
 		causedFault{name: "a manifest is gone", kind: "manifest-missing", host: "cp-3", says: "kube-controller-manager"}.
 			withFile(manifestsDir+"kube-controller-manager.yaml", "rm $f", "true"),
 	}
