@@ -2,11 +2,13 @@ package walk
 
 import (
 	"regexp"
+	"slices"
 	"strings"
 	"time"
 
 	admissionv1 "k8s.io/api/admissionregistration/v1"
 
+	"github.com/ha-install/ha-install/inventory"
 	"github.com/ha-install/ha-install/provision/etcd/quorum"
 	"github.com/ha-install/ha-install/provision/kube/pki"
 	"github.com/ha-install/ha-install/provision/machine/keyring"
@@ -55,6 +57,28 @@ func (o *Operator) otherTokenKey(master string) {
 			o.World.Host(master).Put(f.Path, 0o600, string(f.Content))
 		}
 	}
+	o.oddKeys = append(o.oddKeys, master)
+}
+
+// putKeysBack is the work by hand that a refusal names when the odd master cannot leave, or no majority is left to tell.
+func (o *Operator) putKeysBack() bool {
+	masters := o.Current().ControlPlanes()
+	sound := slices.IndexFunc(masters, func(ih inventory.Host) bool {
+		return !slices.Contains(o.oddKeys, ih.Name) && o.World.Host(ih.Name).Files[keyring.SigningPath].Content != nil
+	})
+	if sound < 0 || len(o.oddKeys) == 0 {
+		return false
+	}
+	for _, master := range o.oddKeys {
+		o.note("# %s gets the keys of %s by hand", master, masters[sound].Name)
+		for _, file := range []string{keyring.SigningPath, keyring.PublicPath} {
+			if o.World.Host(master).Files[file].Content != nil {
+				o.World.Host(master).Put(file, 0o600, string(o.World.Host(masters[sound].Name).Files[file].Content))
+			}
+		}
+	}
+	o.oddKeys = nil
+	return true
 }
 
 func (o *Operator) hangWebhook(string) {

@@ -56,6 +56,7 @@ type Operator struct {
 	steps   []Step
 	disks   []*sim.Disks // from before each command
 	byHand  []lostFile
+	oddKeys []string // the masters that were given another key for tokens
 	tally   *Tally
 
 	editsByHand bool

@@ -123,6 +123,9 @@ func (o *Operator) follow(line string) string {
 		return line
 	}
 	_, run, _ := strings.Cut(err.Error(), "\nrun: ")
+	if (strings.Contains(run, "on both by hand") || strings.Contains(run, "there by hand") && o.metBefore()) && o.putKeysBack() {
+		return line
+	}
 	rebuilds := strings.HasPrefix(line, "ha-install recover") || strings.HasPrefix(line, migrateAddresses)
 	if name := toPowerOff.FindStringSubmatch(run); name != nil && rebuilds {
 		o.PowerOff(name[1])

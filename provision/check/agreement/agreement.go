@@ -147,7 +147,7 @@ func Refusal(ctx context.Context, s *session.Session) *failure.ConflictError {
 		if odd.Master == "" {
 			continue
 		}
-		run := Rejoin(odd.Master, voters).String()
+		run := Rejoin(odd.Master, voters).String() + "; if that is refused, put the files of " + odd.Others[0] + " there by hand"
 		if slices.ContainsFunc(odd.Items, IsEncryption) { // some Secrets may need its key
 			run = "ha-install status INVENTORY, which says how to repair it"
 		}

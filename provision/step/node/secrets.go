@@ -219,7 +219,7 @@ func RequireSameSecrets(one, other string, a, b *Secrets) error {
 		return &failure.ConflictError{
 			What: fmt.Sprintf("%s and %s have different CA sets", one, other),
 			Why:  "one of them belongs to another cluster, or its keys were changed by hand",
-			Run:  "put the cluster's own files into " + kubehost.PKIDir + " on both, then apply again; after an interrupted rotation: ha-install certs rotate-ca --finish INVENTORY",
+			Run:  "put the cluster's own files into " + kubehost.PKIDir + " on both by hand, then the same command again; after an interrupted rotation: ha-install certs rotate-ca --finish INVENTORY",
 		}
 	case !bytes.Equal(a.Encryption, b.Encryption) && !encryptionStepApart(a, b):
 		return &failure.ConflictError{
