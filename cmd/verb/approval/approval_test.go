@@ -3,6 +3,7 @@ package approval
 import (
 	"bytes"
 	"errors"
+	"fmt"
 	"strings"
 	"testing"
 
@@ -106,5 +107,27 @@ func TestAPlanShowsTheSameDiffOnce(t *testing.T) {
 	renderPlan(&out, plan, false)
 	if strings.Count(out.String(), "event-ttl") != 1 || strings.Count(out.String(), "the same lines as above") != 2 {
 		t.Error(out.String())
+	}
+}
+
+func TestAPlanShowsWhatEachHostGetsOnce(t *testing.T) {
+	plan := session.Plan{Cluster: "prod"}
+	for _, name := range []string{"preflight", "agree"} {
+		plan.Steps = append(plan.Steps, phase.PlannedStep{Phase: name, State: phase.GateOnly})
+	}
+	for i, setting := range []string{"a", "a", "b"} {
+		name := fmt.Sprint("cp-", i+1)
+		plan.Steps = append(plan.Steps, phase.PlannedStep{Phase: "upgrade", Host: name, Stage: i + 1, State: phase.ToChange, Changes: []phase.Change{
+			{Kind: "file", Name: "manifests", Text: "of " + name, Diff: "+" + setting + "\n"}, {Kind: "restart", Name: "etcd"}, {Kind: "restart", Name: "kubelet"},
+		}})
+	}
+	var out strings.Builder
+	renderPlan(&out, plan, false)
+	for _, want := range []string{
+		"\npreflight, agree  check only\n", "\nupgrade  cp-2  the same as on cp-1\n\nupgrade  cp-3\n", "      +b\n", "  restart  etcd, kubelet on cp-2\n",
+	} {
+		if !strings.Contains(out.String(), want) {
+			t.Errorf("it lacks %q:\n%s", want, out.String())
+		}
 	}
 }

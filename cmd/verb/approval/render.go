@@ -4,6 +4,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"io"
+	"maps"
 	"slices"
 	"strings"
 
@@ -22,6 +23,7 @@ type planGroup struct {
 	phase.PlannedStep
 	text  string // without the hosts
 	hosts []string
+	like  string // the host whose step has the same changes, further up
 }
 
 // renderPlan prints a plan as text. Completed steps appear only if verbose is set.
@@ -37,15 +39,56 @@ func renderPlan(w io.Writer, p session.Plan, verbose bool) {
 	} else {
 		fmt.Fprintf(w, "plan for cluster %s, in this order:\n", p.Cluster)
 	}
-	for _, g := range grouped(withoutRepeats(p.Steps, verbose), verbose) {
-		if g.State == phase.AlreadyDone && !verbose {
-			continue
-		}
+	groups := grouped(withoutRepeats(p.Steps, verbose), verbose)
+	if !verbose {
+		groups = folded(groups)
+	}
+	for _, g := range groups {
 		renderGroup(w, g, verbose)
 	}
 	renderRestarts(w, p.Steps)
 	fmt.Fprintf(w, "\n%s to change, %d not known yet, %d done already\n", steps(p.Count(phase.ToChange)), p.Count(phase.NotKnown), p.Count(phase.AlreadyDone))
 }
+
+// folded leaves out what is done, gives checks in a row one line, and shows the changes that each host gets in its turn once.
+func folded(groups []planGroup) (shown []planGroup) {
+	first := map[string]planGroup{}
+	for _, g := range groups {
+		last := len(shown) - 1
+		switch {
+		case g.State == phase.AlreadyDone:
+			continue
+		case isPlainCheck(g) && last >= 0 && isPlainCheck(shown[last]):
+			shown[last].Phase += ", " + g.Phase
+			continue
+		case g.State == phase.ToChange && len(g.hosts) == 1 && len(g.Changes) > 1:
+			if earlier, repeats := first[g.outline()]; repeats && !slices.ContainsFunc(g.Changes, hasOwnDiff) {
+				g.like, g.Changes = earlier.Host, nil
+			} else if !repeats {
+				first[g.outline()] = g
+			}
+		}
+		shown = append(shown, g)
+	}
+	return shown
+}
+
+func isPlainCheck(g planGroup) bool {
+	return g.State == phase.GateOnly && len(g.hosts)+len(g.Changes) == 0
+}
+
+func hasOwnDiff(c phase.Change) bool { return c.Diff != "" && !c.New && c.Diff != sameLines }
+
+// outline is what a step changes, without its host's name and its diffs.
+func (g planGroup) outline() string {
+	lines := []string{g.Phase}
+	for _, c := range g.Changes {
+		lines = append(lines, strings.ReplaceAll(changeLine(c), g.Host, "HOST"), fmt.Sprint(c.Figures))
+	}
+	return strings.Join(lines, "\n")
+}
+
+const sameLines = "(the same lines as above)"
 
 // withoutRepeats shows each changed line of a diff once, because every master has the same in its own step.
 func withoutRepeats(steps []phase.PlannedStep, verbose bool) []phase.PlannedStep {
@@ -59,7 +102,7 @@ func withoutRepeats(steps []phase.PlannedStep, verbose bool) []phase.PlannedStep
 			}
 			lines := changedLines(c.Diff)
 			if shown[lines] {
-				steps[i].Changes[j].Diff = "(the same lines as above)"
+				steps[i].Changes[j].Diff = sameLines
 			}
 			shown[lines] = true
 		}
@@ -112,6 +155,9 @@ func renderGroup(w io.Writer, g planGroup, verbose bool) {
 		phase.AlreadyDone: "  done",
 		phase.GateOnly:    "  check only",
 	}[g.State]
+	if g.like != "" {
+		word = "  the same as on " + g.like
+	}
 	fmt.Fprintf(w, "\n%s%s\n", strings.TrimRight(g.Phase+"  "+format.Some(g.hosts), " "), word)
 	if g.State == phase.NotKnown && len(g.Changes) > 0 {
 		fmt.Fprintln(w, "  at most:")
@@ -156,17 +202,21 @@ func changeLine(c phase.Change) string {
 func renderRestarts(w io.Writer, steps []phase.PlannedStep) {
 	var lines []string
 	for _, s := range steps {
+		at := ""
+		if s.Host != "" {
+			at = " on " + s.Host
+		}
+		if s.Parallel {
+			at += "  (in parallel with other hosts)"
+		}
+		names := map[string][]string{}
 		for _, c := range s.Changes {
 			if c.Kind == "restart" || c.Kind == "reload" && s.Phase == "balancer" {
-				at := ""
-				if s.Host != "" {
-					at = " on " + s.Host
-				}
-				if s.Parallel {
-					at += "  (in parallel with other hosts)"
-				}
-				lines = append(lines, fmt.Sprintf("  %-8s %s%s", c.Kind, c.Name, at))
+				names[c.Kind] = append(names[c.Kind], c.Name)
 			}
+		}
+		for _, kind := range slices.Sorted(maps.Keys(names)) {
+			lines = append(lines, fmt.Sprintf("  %-8s %s%s", kind, strings.Join(names[kind], ", "), at))
 		}
 	}
 	if len(lines) > 0 {
