@@ -59,6 +59,16 @@ func (s *CASet) NodeCertificate(now time.Time, node string, addresses []netip.Ad
 	}, key, now, AsLongAsTheCA)
 }
 
+// NewNodePair is NodeCertificate for a new key.
+func (s *CASet) NewNodePair(now time.Time, node string, addresses []netip.Addr) (cert, key []byte, err error) {
+	public, key, err := newKeyLike(&ecdsa.PublicKey{Curve: elliptic.P256()})
+	if err != nil {
+		return nil, nil, err
+	}
+	cert, err = s.NodeCertificate(now, node, addresses, public)
+	return cert, key, err
+}
+
 // SignedNode reports whether c is a NodeCertificate of this CA.
 func (s *CASet) SignedNode(c *x509.Certificate) bool {
 	return strings.HasPrefix(c.Subject.CommonName, nodeUser) && c.CheckSignatureFrom(s.ca.cert) == nil

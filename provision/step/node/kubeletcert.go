@@ -2,9 +2,6 @@ package node
 
 import (
 	"context"
-	"crypto/ecdsa"
-	"crypto/elliptic"
-	"crypto/rand"
 	"crypto/x509"
 	"errors"
 	"fmt"
@@ -14,7 +11,6 @@ import (
 	"time"
 
 	certutil "k8s.io/client-go/util/cert"
-	"k8s.io/client-go/util/keyutil"
 
 	"github.com/ha-install/ha-install/inventory"
 	"github.com/ha-install/ha-install/provision/base/phase"
@@ -117,15 +113,7 @@ func sign(k *Kit, ih inventory.Host, rule ServingCertRule) phase.Phase {
 // replacePair is for a damaged certificate, which no longer tells the public key. The key comes first, so that a
 // killed run leaves the damage for the next one to find.
 func replacePair(ctx context.Context, k *Kit, ih inventory.Host) error {
-	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
-	if err != nil {
-		return err
-	}
-	private, err := keyutil.MarshalPrivateKeyToPEM(key)
-	if err != nil {
-		return err
-	}
-	signed, err := k.Secrets.CA.NodeCertificate(time.Now(), ih.Name, ServingAddresses(ih), key.Public())
+	signed, private, err := k.Secrets.CA.NewNodePair(time.Now(), ih.Name, ServingAddresses(ih))
 	if err != nil {
 		return err
 	}
