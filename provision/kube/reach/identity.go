@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"regexp"
 	"slices"
 	"strings"
 
@@ -43,6 +44,23 @@ func Authorization(ctx context.Context, client *kube.Client) (Failure, error) {
 		}
 		return failedCall(answer.Status.EvaluationError)
 	})
+}
+
+var deniedUser = regexp.MustCompile(`\(user=([^,]+), verb=get, resource=nodes`)
+
+// isAllowedByNow tells a kubelet's memory from a missing right. An API server that has just started denies everything
+// until it has read the roles, and a kubelet that has asked then keeps that answer for 30 s.
+func isAllowedByNow(ctx context.Context, client *kube.Client, denial string) bool {
+	user := deniedUser.FindStringSubmatch(denial)
+	if user == nil {
+		return false
+	}
+	answer, err := client.AuthorizationV1().SubjectAccessReviews().Create(ctx, &authorizationv1.SubjectAccessReview{
+		Spec: authorizationv1.SubjectAccessReviewSpec{
+			User: user[1], ResourceAttributes: &authorizationv1.ResourceAttributes{Verb: "get", Version: "v1", Resource: "nodes", Subresource: "proxy"},
+		},
+	}, dryRun)
+	return err == nil && answer.Status.Allowed
 }
 
 // failedCall tells a webhook that was not reached from one that has rejected the stranger, with whatever code.

@@ -103,6 +103,9 @@ func Kubelet(ctx context.Context, client *kube.Client, node string) (Failure, er
 		if apierrors.IsNotFound(err) { // the Node has just been deleted
 			return nil
 		}
+		if apierrors.IsForbidden(err) && isAllowedByNow(ctx, client, err.Error()) {
+			return nil
+		}
 		return err
 	})
 }

@@ -136,6 +136,23 @@ func TestACacheThatFallsBehindAloneIsStuck(t *testing.T) {
 	}
 }
 
+func TestAKubeletsMemoryOfADenialIsNoFailure(t *testing.T) {
+	const denial = "Forbidden (user=kube-apiserver-kubelet-client, verb=get, resource=nodes, subresource(s)=[healthz proxy])"
+	for allowed, want := range map[bool]Reason{true: 0, false: Forbidden} {
+		synctest.Test(t, func(t *testing.T) {
+			client := answering(func(r *http.Request) any {
+				if r.Method == http.MethodPost {
+					return map[string]any{"status": map[string]bool{"allowed": allowed}}
+				}
+				return refusal(http.StatusForbidden, denial)
+			}).client()
+			if f, err := Kubelet(t.Context(), client, "cp-1"); f.Reason != want || (f.Why == "") != allowed || err != nil {
+				t.Errorf("the API server allows it: %t; %+v, %v", allowed, f, err)
+			}
+		})
+	}
+}
+
 func TestWhatAnAPIServerCalls(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		said := `[invalid bearer token, Post "https://192.0.2.9/review": connect: connection refused]`
