@@ -42,9 +42,10 @@ func TestPruneSparesANamesakeOnOtherHosts(t *testing.T) {
 	there := t.TempDir()
 	file, _ := copyTo(t, sshd.New(t, sshd.Options{}), there)
 	var theirs []string
+	now := time.Now() // a backup and its copy have one name
 	for _, dir := range []string{there, filepath.Join(filepath.Dir(file), "backups")} {
-		putBackupOf(t, dir, time.Now(), backup.Manifest{ClusterID: 1})
-		theirs = append(theirs, putBackupOf(t, dir, time.Now().Add(-time.Hour), ofSpareHosts))
+		putBackupOf(t, dir, now, backup.Manifest{ClusterID: 1})
+		theirs = append(theirs, putBackupOf(t, dir, now.Add(-time.Hour), ofSpareHosts))
 	}
 	if code, out, _ := run(t, "", "backup", "list", "--copies", file); code != 0 || strings.Count(out, "5ba5e (spare-1)") != 2 {
 		t.Errorf("exit %d\n%s", code, out)
