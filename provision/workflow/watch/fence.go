@@ -65,7 +65,7 @@ func (o *observer) keepFence(ctx context.Context, v quorum.Verdict) {
 	case err != nil:
 		o.Tell("cannot keep clients from this master's foreign data: " + err.Error())
 	case closes && !o.fence.closed:
-		o.Tell("its API server takes no clients, because its etcd serves a cluster of its own; run ha-install status")
+		o.Tell("its API server takes no clients, because its etcd serves a cluster of its own; run ha-install status INVENTORY")
 	case !closes && o.fence.closed:
 		o.Tell("its API server takes clients again")
 	}
