@@ -179,7 +179,7 @@ e2e: lab-program browser lab-up ## The quick suite in containers: an install, a 
 	@./test/suite.sh -timeout 45m ./test/e2e -run TestCluster
 
 # See test/e2e/suites_test.go. Each suite starts from any state of the lab, and may take an hour.
-SUITES := core lab network restarts sequences walks keys years failures recovery members five-masters installs hosts adopt layouts routed routed-dual-stack routed-ipv6 endpoint endpoint-modes dual-stack ipv6-only add-ipv6 cilium cilium-repairs to-cilium upgrades versions released upgrade-faults upgrade-kills lived-in causes decay no-false-alarm sick log unattended declaration tenants application shapes maintenance addresses manual far far-verbs transfers weight weight-planned machines kernel defaults arm64 conformance settings
+SUITES := core lab network restarts sequences walks keys years failures recovery members five-masters installs hosts adopt layouts routed routed-dual-stack routed-ipv6 endpoint endpoint-modes dual-stack ipv6-only add-ipv6 cilium cilium-repairs to-cilium upgrades versions released upgrade-faults upgrade-kills lived-in causes calls decay no-false-alarm sick log unattended declaration tenants application shapes maintenance addresses manual far far-verbs transfers weight weight-planned machines kernel defaults arm64 conformance settings
 SOFTWARE_members := -distribution bookworm -distribution noble -distribution trixie
 SOFTWARE_maintenance := $(SOFTWARE_members)
 SOFTWARE_addresses := -cilium

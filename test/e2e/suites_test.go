@@ -99,6 +99,7 @@ func suites() map[string][]part {
 		},
 		"sick":   sickSuite(),
 		"causes": {fresh, {"causes", causes}},
+		"calls":  {fresh, {"calls", failingCalls}},
 		"decay": {
 			fresh,
 			{"no false alarm", noFalseAlarm}, // first: status warns of restarts for an hour

@@ -49,6 +49,10 @@ func (c *diagnosis) callCause(f facts.FailedCall) facts.Cause {
 		cause.Kind = "webhook-hangs"
 		return cause.FixedBy(f.Webhook.Removal()).
 			Noting("Requests wait for it, and then pass without it. This removes it and keeps a copy. Apply that again when the webhook works.")
+	case !f.Suspect && (f.Reason == reach.Expired || f.Reason == reach.Untrusted): // which does not pass by itself
+		return cause.FixedBy(f.Webhook.Removal()).
+			Noting("Its requests are rejected. If you can, renew its certificate or correct its caBundle. " +
+				"Otherwise this removes it and keeps a copy. Requests then pass without its checks and changes, until you apply that again.")
 	}
 	note := advice.Say("Repair that webhook, or its caBundle. To do without it: ").Run(f.Webhook.Removal())
 	return cause.Running(advice.New("kubectl describe %s %s", strings.ToLower(f.Webhook.Kind), f.Webhook.Configuration)).Advising(note)
@@ -76,9 +80,10 @@ func kubeletRemedy(cause facts.Cause, f facts.FailedCall) facts.Cause {
 // stallCauses follow the webhooks, which may be what holds a controller up.
 func (c *diagnosis) stallCauses() (all []facts.Cause) {
 	for _, s := range c.verdict.Stalls {
-		note := advice.Say("Its log says what it waits for. If it hangs, or has lost its roles: ").Run(advice.Reboot(s.Master))
+		note := advice.Say("A reboot restarts it, and the API server then makes its missing roles again. ").
+			Say("To see first what it waits for, run on " + s.Master + ": ").Run(diagnose.Component(s.Component).LogCommand())
 		all = append(all, facts.Cause{Kind: "controller-stalled", Host: s.Master, Component: s.Component, Text: judge.StallText(s)}.
-			Running(diagnose.Component(s.Component).LogCommand()).Advising(note).OnHost())
+			FixedBy(advice.Reboot(s.Master)).Advising(note))
 	}
 	return all
 }
