@@ -18,31 +18,31 @@ import (
 
 // failingCalls is causes for the servers that an API server calls, and for the controllers that call it.
 func failingCalls(t *testing.T) {
-	for _, f := range slices.Concat(kubeletCallFaults(), webhookCallFaults(), []causedFault{oddSecretsKey(), controllerWithoutRole()}) {
+	for _, f := range slices.Concat(kubeletCallFaults(t), webhookCallFaults(), []causedFault{oddSecretsKey(), controllerWithoutRole()}) {
 		t.Run(f.name, f.play)
 	}
 }
 
-// withRule makes a fault out of a rule of iptables on a host.
-func (f causedFault) withRule(host string, rule func(*testing.T) string) causedFault {
-	f.manual = true
-	f.make = func(t *testing.T) { shell(t, host, "iptables -I "+rule(t)) }
-	f.undo = func(t *testing.T) { shell(t, host, "iptables -D "+rule(t)) }
+// withRule makes a fault out of a rule of iptables on the fault's host.
+func (f causedFault) withRule(rule string) causedFault {
+	f.manual, f.make, f.undo = true, runsOn(f.host, "iptables -I "+rule), runsOn(f.host, "iptables -D "+rule)
 	return f
 }
 
-func kubeletCallFaults() []causedFault {
+func kubeletCallFaults(t *testing.T) []causedFault {
 	const unreachable = "kubelet-unreachable"
+	closed := causedFault{name: "a kubelet's port is closed", kind: unreachable, host: "w-1", shows: "on TCP 10250",
+		says: "cp-1, cp-2, cp-3 cannot call the kubelet of w-1"}
+	rejected := causedFault{name: "one master does not reach a kubelet", kind: unreachable, host: "cp-2", shows: "--dport 10250 -j REJECT",
+		says: "server of cp-2 cannot call the kubelet of w-1"}
 	return []causedFault{
-		causedFault{name: "a kubelet's port is closed", kind: unreachable, host: "w-1", says: "cp-1, cp-2, cp-3 cannot call the kubelet of w-1"}.
-			withRule("w-1", func(*testing.T) string { return "INPUT -p tcp --dport 10250 -j DROP" }),
-		causedFault{name: "one master does not reach a kubelet", kind: unreachable, host: "cp-2", says: "server of cp-2 cannot call the kubelet of w-1"}.
-			withRule("cp-2", func(t *testing.T) string { return "OUTPUT -p tcp -d " + addressOf(t, "w-1") + " --dport 10250 -j REJECT" }),
-		{name: "the API servers lose their right to the kubelets", kind: unreachable, host: "w-1", says: "Forbidden",
+		closed.withRule("INPUT -p tcp --dport 10250 -j DROP"),
+		rejected.withRule("OUTPUT -p tcp -d " + addressOf(t, "w-1") + " --dport 10250 -j REJECT"),
+		{name: "the API servers lose their right to the kubelets", kind: unreachable, host: "cp-1", says: "Forbidden",
 			make: func(t *testing.T) {
 				kubectlShell(t, "mkdir -p "+keptDir+"; $k get clusterrolebinding "+kube.KubeletAccessBinding+" -o yaml >"+keptDir+"/binding.yaml")
 				kubectl(t, "delete", "clusterrolebinding", kube.KubeletAccessBinding)
-				shell(t, "w-1", "systemctl restart kubelet") // it remembers a permission for five minutes
+				shell(t, "cp-1", "systemctl restart kubelet") // it remembers a permission for five minutes
 			},
 			undo: runsKubectl("$k apply -f " + keptDir + "/binding.yaml")},
 	}
@@ -73,10 +73,11 @@ func webhookCallFaults() []causedFault {
 				kubectlShell(t, `echo '{"apiVersion": "example.com/v1", "kind": "Thing", "metadata": {"name": "one"}}' | $k create -f -`)
 			},
 			undo: runsKubectl(`$k patch crd things.example.com --type merge -p '{"spec": {"conversion": {"strategy": "None", "webhook": null}}}'`)},
-		{name: "one master does not reach a webhook", kind: "call-fails", host: "cp-3", says: "server of cp-3 cannot call the webhook guard", manual: true,
+		{name: "one master does not reach a webhook", kind: "call-fails", host: "cp-3", says: "server of cp-3 cannot call the webhook guard",
+			manual: true, shows: "/32 -j DROP",
 			make: func(t *testing.T) {
 				guardEverything(t)
-				shell(t, "cp-3", "iptables -t raw -I "+toTheGuard(t)+"; pkill -KILL -x kube-apiserver") // it keeps its connection
+				shell(t, "cp-3", "iptables -t raw -I "+toTheGuard(t))
 			},
 			undo: func(t *testing.T) { shell(t, "cp-3", "iptables -t raw -D "+toTheGuard(t)) }},
 		{name: "a webhook that fails closed has another CA", kind: "call-fails", says: "guard.example.com", make: distrustGuard, undo: runsKubectl(unguard)},
@@ -88,7 +89,7 @@ func toTheGuard(t *testing.T) string {
 	return "OUTPUT -d " + strings.TrimSpace(address) + " -j DROP"
 }
 
-// distrustGuard also ends the controllers, because that webhook intercepts their leases.
+// distrustGuard needs the guard of the fault before it. It also ends the controllers, because that webhook intercepts their leases.
 func distrustGuard(t *testing.T) {
 	other, _, err := cert.GenerateSelfSignedCertKey("guard.guard.svc", nil, nil)
 	if err != nil {

@@ -12,6 +12,9 @@ import (
 	"github.com/ha-install/ha-install/provision/report/status/judge"
 )
 
+// blockingRules is for what preflight cannot find. That dials no Service, and takes a refusal for an open port.
+var blockingRules = advice.New("ip route; iptables-save | grep -E 'DROP|REJECT'")
+
 // callCauses has one cause for each command.
 func (c *diagnosis) callCauses() (all []facts.Cause) {
 	for _, f := range c.verdict.FailedCalls {
@@ -39,7 +42,7 @@ func (c *diagnosis) callCause(f facts.FailedCall) facts.Cause {
 	case f.Callee == facts.AggregatedAPI && f.Reason == reach.Unauthorized:
 		return cause.ShownBy(advice.New("kubectl describe apiservice %s", f.Name), "It rejects the front proxy's certificate. Restart its pods.")
 	case othersReach:
-		return cause.ShownBy(facts.Preflight, "The other API servers reach it. Check this master's routes, firewall and kube-proxy.")
+		return cause.ShownBy(blockingRules, "The other API servers reach it. Check this master's routes, firewall and kube-proxy.").OnHost()
 	case f.Callee == facts.AggregatedAPI:
 		return cause.ShownBy(advice.New("kubectl describe apiservice %s", f.Name), "Repair the pods behind its Service.")
 	case f.Callee == facts.ConversionWebhook:
@@ -74,7 +77,11 @@ func kubeletRemedy(cause facts.Cause, f facts.FailedCall) facts.Cause {
 	case reach.Unauthorized:
 		return cause.FixedBy(facts.RenewAll)
 	}
-	return cause.ShownBy(facts.Preflight, "kubectl logs and exec fail there. Let port 10250 pass from the masters to that node.")
+	const note = "kubectl logs and exec fail there. Let port 10250 pass from the masters to that node."
+	if strings.Contains(f.Why, "connection refused") {
+		return cause.ShownBy(blockingRules, note+" Its kubelet must listen on the node's address.").OnHost()
+	}
+	return cause.ShownBy(facts.Preflight, note)
 }
 
 // stallCauses follow the webhooks, which may be what holds a controller up.
