@@ -104,7 +104,7 @@ func TestFault9GhostVoterIsRefusedAtOnceAndRemovedByID(t *testing.T) {
 // A run that has lost its lock may read but not change anything.
 func TestChangesRequireTheLock(t *testing.T) {
 	t.Parallel()
-	c := Start(t, 3)
+	c := Start(t, 3, WithLastingLeader())
 	c.Ready(c.Connect())
 	lost := errors.New("the lock is another's")
 	m := etcd.NewMembers(c.Targets(), func(context.Context) error { return lost })
@@ -128,7 +128,7 @@ func TestChangesRequireTheLock(t *testing.T) {
 
 func TestLeaderIsMovedAndRemoved(t *testing.T) {
 	t.Parallel()
-	c := Start(t, 3)
+	c := Start(t, 3, WithLastingLeader())
 	m := c.Connect()
 	v := c.Ready(m)
 	for range 2 {

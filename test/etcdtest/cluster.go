@@ -3,6 +3,7 @@
 package etcdtest
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -31,6 +32,8 @@ type Cluster struct {
 	quota int64
 	token string // etcd's own default when empty
 
+	electionMs uint // etcd's own default when 0
+
 	serving []grpc.ServerOption
 }
 
@@ -53,6 +56,10 @@ type Option func(*Cluster)
 
 // WithQuota sets the backend quota in bytes.
 func WithQuota(n int64) Option { return func(c *Cluster) { c.quota = n } }
+
+// WithLastingLeader keeps a busy machine from causing an election, for tests that ask who leads.
+// A leader can still be moved at once, but a dead one is replaced only after several seconds.
+func WithLastingLeader() Option { return func(c *Cluster) { c.electionMs = 5000 } }
 
 // Start brings up a cluster of n voters cp-1..cp-n and waits until it has a leader.
 func Start(t testing.TB, n int, opts ...Option) *Cluster {
@@ -181,6 +188,7 @@ func (m *Member) start() error {
 	m.c.pki.server(&cfg.ClientTLSInfo)
 	m.c.pki.server(&cfg.PeerTLSInfo)
 	cfg.QuotaBackendBytes = m.c.quota
+	cfg.ElectionMs = cmp.Or(m.c.electionMs, cfg.ElectionMs)
 	cfg.GRPCAdditionalServerOptions = m.c.serving
 	cfg.UnsafeNoFsync = true
 	cfg.EnableGRPCGateway = false

@@ -113,7 +113,7 @@ func TestFault23HungMemberIsFoundAndDelaysNobody(t *testing.T) {
 // and writes in between must not make the first appear to lag.
 func TestFault23FollowersOfAHungLeaderAreNotBehind(t *testing.T) {
 	t.Parallel()
-	c := Start(t, 3)
+	c := Start(t, 3, WithLastingLeader())
 	m := c.Connect()
 	leader := c.Ready(m).LeaderName
 	late := c.Member("cp-3")

@@ -13,7 +13,7 @@ import (
 
 func TestGateOfThreeHealthyMembers(t *testing.T) {
 	t.Parallel()
-	c := Start(t, 3)
+	c := Start(t, 3, WithLastingLeader())
 	m := c.Connect()
 	c.Ready(m)
 

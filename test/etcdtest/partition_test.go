@@ -55,7 +55,7 @@ func TestFault7LeaderIsCutOff(t *testing.T) {
 // one has stayed for as long as an election takes.
 func TestFault7GateWaitsForAStableTerm(t *testing.T) {
 	t.Parallel()
-	c := Start(t, 3)
+	c := Start(t, 3, WithLastingLeader())
 	m := c.Connect()
 	before := c.Ready(m)
 	if err := m.MoveLeader(bg, 0, nil); err != nil {
@@ -129,7 +129,7 @@ func TestFault11TwoOfThreeLost(t *testing.T) {
 // The member receives from the leader but cannot send, so its quorum reads fail.
 func TestFault28OneWayCut(t *testing.T) {
 	t.Parallel()
-	c := Start(t, 3)
+	c := Start(t, 3, WithLastingLeader())
 	m := c.Connect()
 	before := c.Ready(m)
 	follower := c.Member("cp-1")
