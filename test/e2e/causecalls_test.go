@@ -31,7 +31,7 @@ func (f causedFault) withRule(rule string) causedFault {
 
 func kubeletCallFaults(t *testing.T) []causedFault {
 	const unreachable = "kubelet-unreachable"
-	closed := causedFault{name: "a kubelet's port is closed", kind: unreachable, host: "w-1", shows: "on TCP 10250",
+	closed := causedFault{name: "a kubelet's port is closed", kind: unreachable, host: "w-1", shows: "--dport 10250 -j DROP",
 		says: "cp-1, cp-2, cp-3 cannot call the kubelet of w-1"}
 	rejected := causedFault{name: "one master does not reach a kubelet", kind: unreachable, host: "cp-2", shows: "--dport 10250 -j REJECT",
 		says: "server of cp-2 cannot call the kubelet of w-1"}
@@ -66,7 +66,7 @@ spec:
 func webhookCallFaults() []causedFault {
 	const unguard = "$k delete --ignore-not-found validatingwebhookconfiguration guard"
 	return []causedFault{
-		{name: "a conversion webhook is gone", kind: "call-fails", says: "conversion webhook of things.example.com", manual: true,
+		{name: "a conversion webhook is gone", kind: "call-fails", says: "of things.example.com: conversion webhook for", manual: true,
 			make: func(t *testing.T) {
 				applyManifest(t, "things", convertedResource)
 				kubectl(t, "wait", "--for=condition=Established", "crd/things.example.com")

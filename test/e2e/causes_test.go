@@ -22,7 +22,7 @@ type causedFault struct {
 	// manual is set if no command can fix the fault.
 	manual bool
 	answer string // to the command's question; default: yes
-	shows  string // in the output of a command that only shows more
+	shows  string // in the output of a command for a host that only shows more
 }
 
 // causes makes each fault in turn. The first cause that status prints must be that fault, and its
@@ -58,23 +58,15 @@ func (f causedFault) play(t *testing.T) {
 		t.Fatalf("the command is to %s", m[1])
 	}
 	if f.shows != "" {
-		wantShown(t, m[2], m[3], f.shows)
+		if shown := shell(t, m[2], m[3]); !strings.Contains(shown, f.shows) {
+			t.Errorf("the command does not show %q:\n%s", f.shows, shown)
+		}
 		return
 	}
 	runAsPrinted(t, m[2], m[3], cmp.Or(f.answer, "yes"))
 	if !f.manual && !t.Failed() {
 		awaitVerdict(t, path, 2*time.Minute, "PASS after the command", passes)
 		healed = true
-	}
-}
-
-// wantShown runs a command for a host, or else one of ha-install, which may end with any code.
-func wantShown(t *testing.T, host, line, text string) {
-	t.Helper()
-	if host == "" {
-		wantSaid(t, ha(t, strings.Fields(line)[1:]...), text)
-	} else if shown := shell(t, host, line); !strings.Contains(shown, text) {
-		t.Errorf("%s does not show %q:\n%s", line, text, shown)
 	}
 }
 

@@ -154,6 +154,7 @@ func TestAKubeletsMemoryOfADenialIsNoFailure(t *testing.T) {
 }
 
 func TestWhatAnAPIServerCalls(t *testing.T) {
+	const unconverted = "conversion webhook for example.com/v1, Kind=Cat failed"
 	synctest.Test(t, func(t *testing.T) {
 		said := `[invalid bearer token, Post "https://192.0.2.9/review": connect: connection refused]`
 		client := answering(func(r *http.Request) any {
@@ -163,13 +164,14 @@ func TestWhatAnAPIServerCalls(t *testing.T) {
 			case r.URL.Path == "/apis/example.com/v2":
 				return metav1.APIResourceList{APIResources: []metav1.APIResource{{Name: "cats"}, {Name: "cats/status"}, {Name: "dogs"}}}
 			case strings.HasPrefix(r.URL.Path, "/apis/example.com/v2/cats"):
-				return refusal(http.StatusInternalServerError, "conversion webhook for example.com/v1, Kind=Cat failed")
+				return refusal(http.StatusInternalServerError, "StorageError: corrupt object, Code: 7: "+unconverted)
 			case r.URL.Path == "/openid/v1/jwks":
 				return json.RawMessage(`{"keys": [{"kid": "b"}, {"kid": "a"}]}`)
 			}
 			return refusal(http.StatusServiceUnavailable, "service unavailable")
 		}).client()
-		if found, err := Conversions(t.Context(), client, []string{"v2.example.com"}); len(found) != 1 || found[0].Definition != "cats.example.com" {
+		found, err := Conversions(t.Context(), client, []string{"v2.example.com"})
+		if len(found) != 1 || found[0].Definition != "cats.example.com" || found[0].Why != unconverted {
 			t.Errorf("conversions: %v, %v", found, err)
 		}
 		if f, err := AggregatedAPI(t.Context(), client, "v1beta1.metrics.k8s.io"); f.Why != "service unavailable" {

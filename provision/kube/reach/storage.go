@@ -113,13 +113,15 @@ func Conversions(ctx context.Context, client *kube.Client, apis []string) ([]Con
 
 // convert lists without a selector, which goes to etcd and through the webhook while the cache is not ready.
 func convert(ctx context.Context, client *kube.Client, collection string) (Failure, error) {
-	const sign = "conversion webhook"
 	failure, err := Try(ctx, func(ctx context.Context) error {
 		err := get(client, collection).Param("limit", "1").SetHeader("Accept", onlyMetadata).Do(ctx).Error()
-		if err != nil && ctx.Err() == nil && !strings.Contains(err.Error(), sign) {
-			return nil
+		if err == nil || ctx.Err() != nil {
+			return err
 		}
-		return err
+		if said := aboutConversion(err.Error()); said != "" {
+			return errors.New(said)
+		}
+		return nil
 	})
 	if !failure.Hangs {
 		return failure, err
@@ -128,8 +130,17 @@ func convert(ctx context.Context, client *kube.Client, collection string) (Failu
 	if errors.Is(err, errLate) {                    // it gives no reason yet
 		return Failure{}, nil
 	}
-	if !strings.Contains(why, sign) {
+	if aboutConversion(why) == "" {
 		return Failure{}, err
 	}
-	return Failure{Why: brief(why), Hangs: true}, nil
+	return Failure{Why: brief(aboutConversion(why)), Hangs: true}, nil
+}
+
+// aboutConversion returns what a message says of a conversion webhook, or "". The words before that call
+// the object corrupt, although it is whole.
+func aboutConversion(message string) string {
+	if at := strings.Index(message, "conversion webhook"); at >= 0 {
+		return message[at:]
+	}
+	return ""
 }

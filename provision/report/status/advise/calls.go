@@ -77,11 +77,9 @@ func kubeletRemedy(cause facts.Cause, f facts.FailedCall) facts.Cause {
 	case reach.Unauthorized:
 		return cause.FixedBy(facts.RenewAll)
 	}
-	const note = "kubectl logs and exec fail there. Let port 10250 pass from the masters to that node."
-	if strings.Contains(f.Why, "connection refused") {
-		return cause.ShownBy(blockingRules, note+" Its kubelet must listen on the node's address.").OnHost()
-	}
-	return cause.ShownBy(facts.Preflight, note)
+	note := advice.Say("kubectl logs and exec fail there. Let port 10250 pass from the masters to that node. ").
+		Say("To find a firewall between them: ").Run(facts.Preflight)
+	return cause.Running(blockingRules).Advising(note).OnHost()
 }
 
 // stallCauses follow the webhooks, which may be what holds a controller up.
