@@ -113,8 +113,11 @@ func (l *Lab) bootLight(ctx context.Context, b box, h *LightHost, login ssh.Publ
 	return l.awaitLoginAt(ctx, h.Host, l.BootLimit)
 }
 
-// lighten lets root log in without PAM, and removes what systemd runs at every reload.
+// lighten lets root log in without PAM, and removes what systemd runs at every reload. It also lets the filter
+// of flannel's tunnel sleep: that starts several programs every two seconds, which fills two cores with 200 hosts.
 const lighten = `cd "$1" && install -D "$2" root/.ssh/authorized_keys -m 600 && echo 'UsePAM no' >etc/ssh/sshd_config.d/light.conf &&
+	mkdir etc/systemd/system/hainstall-tunnel.service.d &&
+	printf '[Service]\nExecStart=\nExecStart=/bin/sleep infinity\n' >etc/systemd/system/hainstall-tunnel.service.d/light.conf &&
 	sed -i 's/^\(root\|vagrant\):!/\1:*/' etc/shadow && rm -rf usr/lib/systemd/system-generators usr/lib/systemd/system-environment-generators root/.bashrc`
 
 // lightConfig is what the Vagrantfile gives the other hosts.

@@ -16,6 +16,7 @@ import (
 	"k8s.io/apimachinery/pkg/api/resource"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/fields"
+	"k8s.io/apimachinery/pkg/runtime"
 	"k8s.io/client-go/kubernetes"
 	"k8s.io/client-go/rest"
 	"k8s.io/client-go/tools/cache"
@@ -26,8 +27,8 @@ import (
 )
 
 const (
-	// heartbeat is well within the 50 s after which a silent Node is not ready.
-	heartbeat = 20 * time.Second
+	// heartbeat is a real kubelet's. A new cluster takes a Node for dead after 25 s of silence.
+	heartbeat = 10 * time.Second
 	poll      = 250 * time.Millisecond
 )
 
@@ -55,15 +56,21 @@ func Start(ctx context.Context, admin *rest.Config, version string, hosts []lab.
 		}
 		k.running.Go(func() { k.runNode(ctx, h) })
 	}
-	seen := func(pod any) { k.running.Go(func() { k.syncPod(ctx, pod.(*corev1.Pod)) }) }
-	_, pods := cache.NewInformerWithOptions(cache.InformerOptions{
-		ListerWatcher: cache.NewListWatchFromClient(client.CoreV1().RESTClient(), "pods", metav1.NamespaceAll, fields.Everything()),
-		ObjectType:    &corev1.Pod{},
-		ResyncPeriod:  10 * time.Second, // repeats what has failed
-		Handler:       cache.ResourceEventHandlerFuncs{AddFunc: seen, UpdateFunc: func(_, pod any) { seen(pod) }},
-	})
-	k.running.Go(func() { pods.RunWithContext(ctx) })
+	follow(ctx, k, "pods", &corev1.Pod{}, k.syncPod)
+	follow(ctx, k, "nodes", &corev1.Node{}, k.syncNode)
 	return k, nil
+}
+
+// follow calls sync for each object of a resource that is new or has changed.
+func follow[T runtime.Object](ctx context.Context, k *Kubelets, plural string, kind T, sync func(context.Context, T)) {
+	seen := func(object any) { k.running.Go(func() { sync(ctx, object.(T)) }) }
+	_, informer := cache.NewInformerWithOptions(cache.InformerOptions{
+		ListerWatcher: cache.NewListWatchFromClient(k.client.CoreV1().RESTClient(), plural, metav1.NamespaceAll, fields.Everything()),
+		ObjectType:    kind,
+		ResyncPeriod:  10 * time.Second, // repeats what has failed
+		Handler:       cache.ResourceEventHandlerFuncs{AddFunc: seen, UpdateFunc: func(_, object any) { seen(object) }},
+	})
+	k.running.Go(func() { informer.RunWithContext(ctx) })
 }
 
 // Wait returns when the kubelets have ended.
@@ -123,15 +130,29 @@ func (k *Kubelets) announceTunnel(ctx context.Context, h lab.LightHost) bool {
 	return err == nil
 }
 
+// syncNode reports a Node as ready again, after a busy machine has delayed its heartbeat.
+func (k *Kubelets) syncNode(ctx context.Context, node *corev1.Node) {
+	isOurs := slices.ContainsFunc(k.hosts, func(h lab.LightHost) bool { return h.Name == node.Name })
+	isLost := slices.ContainsFunc(node.Status.Conditions, func(c corev1.NodeCondition) bool { return c.Status == corev1.ConditionUnknown })
+	if isOurs && isLost {
+		node = node.DeepCopy()
+		node.Status.Conditions = []corev1.NodeCondition{{Type: corev1.NodeReady, Status: corev1.ConditionTrue, LastHeartbeatTime: metav1.Now()}}
+		_, _ = k.client.CoreV1().Nodes().UpdateStatus(ctx, node, metav1.UpdateOptions{})
+	}
+}
+
 func (k *Kubelets) syncPod(ctx context.Context, pod *corev1.Pod) {
 	i := slices.IndexFunc(k.hosts, func(h lab.LightHost) bool { return h.Name == pod.Spec.NodeName })
 	pods := k.client.CoreV1().Pods(pod.Namespace)
+	isReadiness := func(c corev1.PodCondition) bool { return c.Type == corev1.PodReady }
+	isReady := slices.ContainsFunc(pod.Status.Conditions, func(c corev1.PodCondition) bool { return isReadiness(c) && c.Status == corev1.ConditionTrue })
 	switch {
 	case i < 0:
 	case pod.DeletionTimestamp != nil:
 		_ = pods.Delete(ctx, pod.Name, *metav1.NewDeleteOptions(0))
-	case pod.Status.Phase == corev1.PodPending:
+	case pod.Status.Phase == corev1.PodPending, pod.Status.Phase == corev1.PodRunning && !isReady:
 		pod = pod.DeepCopy()
+		pod.Status.Conditions = slices.DeleteFunc(pod.Status.Conditions, isReadiness)
 		pod.Status.Phase, pod.Status.PodIP = corev1.PodRunning, k.hosts[i].Address
 		pod.Status.Conditions = append(pod.Status.Conditions, corev1.PodCondition{Type: corev1.PodReady, Status: corev1.ConditionTrue})
 		if pod.Spec.RestartPolicy != corev1.RestartPolicyAlways {
