@@ -10,6 +10,7 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"time"
 
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/client-go/kubernetes"
@@ -173,8 +174,11 @@ func (b *bench) dropLight(ctx context.Context) error {
 		return metav1.ListOptions{FieldSelector: field + "!=" + strings.Join(own, ","+field+"!=")}
 	}
 	now := *metav1.NewDeleteOptions(0)
-	return errors.Join(client.CoreV1().Nodes().DeleteCollection(ctx, now, others("metadata.name")),
-		client.CoreV1().Pods(metav1.NamespaceSystem).DeleteCollection(ctx, now, others("spec.nodeName")))
+	// An API server ends a request after a minute, which may be too short for hundreds of pods.
+	return lab.Await(ctx, "the light workers' objects to go", 5*time.Minute, func(ctx context.Context) error {
+		return errors.Join(client.CoreV1().Nodes().DeleteCollection(ctx, now, others("metadata.name")),
+			client.CoreV1().Pods(metav1.NamespaceSystem).DeleteCollection(ctx, now, others("spec.nodeName")))
+	})
 }
 
 // scaling writes the table of cluster sizes.
