@@ -24,8 +24,6 @@ const (
 	// valuesInARound are written between two looks at the database's size.
 	valuesInARound = 2_000
 	writersAtOnce  = 32
-	// objectsAtOnce is below etcd's limit of 128 operations in a transaction.
-	objectsAtOnce = 100
 	// writePatience allows for an election on a machine that the writes keep busy.
 	writePatience = time.Minute
 )
@@ -56,27 +54,29 @@ func Fill(ctx context.Context, l *lab.Lab, masters []string, bytes int64) (size 
 	}
 }
 
+// writeObjects gives each object its own revision, as an API server does. Under Kubernetes 1.38, the
+// controllers missed most namespaces that shared one.
 func writeObjects(ctx context.Context, etcd clientv3.KV) error {
-	last, err := etcd.Get(ctx, podKey(Pods-1), clientv3.WithCountOnly())
-	if err != nil || last.Count > 0 {
+	const writtenKey = "/weight-objects"
+	written, err := etcd.Get(ctx, writtenKey, clientv3.WithCountOnly())
+	if err != nil || written.Count > 0 {
 		return err
 	}
-	var batch []clientv3.Op
+	writers, writing := errgroup.WithContext(ctx)
+	writers.SetLimit(writersAtOnce)
 	for key, object := range objects() {
-		value, err := runtime.Encode(storage, object)
-		if err != nil {
-			return err
-		}
-		batch = append(batch, clientv3.OpPut(key, string(value)))
-		if len(batch) < objectsAtOnce {
-			continue
-		}
-		if err := commit(ctx, etcd, batch...); err != nil {
-			return err
-		}
-		batch = nil
+		writers.Go(func() error {
+			value, err := runtime.Encode(storage, object)
+			if err != nil {
+				return err
+			}
+			return commit(writing, etcd, clientv3.OpPut(key, string(value)))
+		})
 	}
-	return commit(ctx, etcd, batch...)
+	if err := writers.Wait(); err != nil {
+		return err
+	}
+	return commit(ctx, etcd, clientv3.OpPut(writtenKey, ""))
 }
 
 func writeValues(ctx context.Context, etcd clientv3.KV, count int64) error {
@@ -90,9 +90,9 @@ func writeValues(ctx context.Context, etcd clientv3.KV, count int64) error {
 	return writers.Wait()
 }
 
-func commit(ctx context.Context, etcd clientv3.KV, ops ...clientv3.Op) error {
+func commit(ctx context.Context, etcd clientv3.KV, op clientv3.Op) error {
 	return lab.Await(ctx, "etcd to take a write", writePatience, func(ctx context.Context) error {
-		_, err := etcd.Txn(ctx).Then(ops...).Commit()
+		_, err := etcd.Do(ctx, op)
 		return err
 	})
 }
