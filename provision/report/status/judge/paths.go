@@ -51,6 +51,13 @@ func (c *evaluation) speaksForCluster(master string) bool {
 	return !c.st.OutOfService(master) && !slices.Contains(c.st.Quorum.Outvoted(), master)
 }
 
+// mayLoseEtcd reports whether a master's member is down, or a run may have restarted it. The caches of its
+// API server then fall behind, and return one by one.
+func (c *evaluation) mayLoseEtcd(master string) bool {
+	m, listed := c.st.Member(master)
+	return len(c.st.Running) > 0 || listed && !m.Healthy
+}
+
 func (c *evaluation) storage() {
 	byResource, secrets := map[string]*Unreadable{}, []string{}
 	of := func(resource, master string) *Unreadable {
@@ -67,6 +74,9 @@ func (c *evaluation) storage() {
 			continue
 		}
 		for _, found := range seen.Unreadable {
+			if found.Stuck && c.mayLoseEtcd(h.Name) {
+				continue
+			}
 			u := of(found.Resource, h.Name)
 			u.Why, u.Many, u.NeedsPlugin = found.Why, u.Many || found.Several && len(seen.Locked.Keys) < 2, u.NeedsPlugin || found.NeedsPlugin
 			u.Stuck = found.Stuck
