@@ -1,6 +1,7 @@
 package status
 
 import (
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -8,6 +9,7 @@ import (
 	"github.com/ha-install/ha-install/inventory"
 	"github.com/ha-install/ha-install/provision/check/drift"
 	"github.com/ha-install/ha-install/provision/etcd/quorum"
+	"github.com/ha-install/ha-install/provision/kube/reach"
 	"github.com/ha-install/ha-install/provision/machine/declared"
 	"github.com/ha-install/ha-install/provision/machine/diagnose"
 	"github.com/ha-install/ha-install/provision/remote/host"
@@ -141,6 +143,31 @@ func TestTheFirstCause(t *testing.T) {
 		}
 		if got += c.Command; !strings.HasPrefix(got, row.want) || !c.Fixes && c.Note == "" {
 			t.Errorf("%s:\n got %s (%s)\nwant %s", row.says, got, c.Note, row.want)
+		}
+	}
+}
+
+func TestACacheThatHasLostEtcdBlamesNoObject(t *testing.T) {
+	stuck := reach.Unreadable{Resource: "pods", Why: "its cache has stopped following etcd", Stuck: true}
+	named := reach.Unreadable{Resource: "pods", Key: "/registry/pods/shop/web", Why: "corrupt object"}
+	running := []facts.Running{{Holder: host.Holder{Command: "certs rotate-ca"}}}
+	for says, row := range map[string]struct {
+		found            reach.Unreadable
+		running          []facts.Running
+		healthy, isCause bool
+	}{
+		"at rest, a stuck cache is the cause": {stuck, nil, true, true},
+		"a run may have restarted etcd":       {stuck, running, true, false},
+		"the member is down":                  {stuck, nil, false, false},
+		"a named object counts during a run":  {named, running, true, true},
+	} {
+		st := healthyStatus(func(st *Status) {
+			st.Running = row.running
+			st.Quorum.Members = []quorum.Member{{ID: 7, Name: "cp-1", Host: "cp-1", Role: quorum.Voter, Healthy: row.healthy}}
+			st.details.Paths.Servers = map[string]facts.Server{"cp-1": {Unreadable: []reach.Unreadable{row.found}}}
+		})
+		if got := slices.ContainsFunc(st.Causes, func(c Cause) bool { return c.Kind == "stored-unreadable" }); got != row.isCause {
+			t.Errorf("%s: %+v", says, st.Causes)
 		}
 	}
 }
