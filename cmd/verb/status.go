@@ -21,9 +21,9 @@ import (
 
 const statusLong = `status queries every host over SSH, so it works without an API server, a balancer
 or the pod network. It usually answers within five seconds, even with dead hosts.
-It allows more time for a slow login, a slow link, or more than 20 hosts; --timeout
-sets the total time instead. The exit code is the verdict. A check that could not be
-made is a problem.
+It allows more time for a slow login, a slow link, or more than 20 hosts. If it finds
+no fault but late answers, it asks once more and waits longer. --timeout sets the total
+time instead. The exit code is the verdict. A check that could not be made is a problem.
 
 The problems begin with their likely cause and the command that fixes it. To find
 the cause, status reads the logs of the components that are down.
@@ -83,7 +83,7 @@ func newStatus() *cobra.Command {
 		if watch {
 			return watchStatus(c.Context(), s, view, args[0], interval)
 		}
-		st := collectStatus(c.Context(), s, args[0])
+		st := withLocalFacts(collectOnce(c, s, timeout), s, args[0])
 		if output == "prometheus" {
 			err = metrics.Write(c.OutOrStdout(), st)
 		} else {
@@ -94,9 +94,19 @@ func newStatus() *cobra.Command {
 	return c
 }
 
-// collectStatus adds what only this machine knows: its backups, its kubeconfig, and the inventory's path.
-func collectStatus(ctx context.Context, s *session.Session, inventory string) status.Status {
-	st := warnWithoutBackup(status.Collect(ctx, s), s.Cluster, s.BaseDir)
+// collectOnce gives busy hosts a second round, unless the user has set a timeout.
+func collectOnce(c *cobra.Command, s *session.Session, timeout time.Duration) status.Status {
+	if timeout > 0 {
+		return status.Collect(c.Context(), s)
+	}
+	return status.CollectPatiently(c.Context(), s, func(limit time.Duration) {
+		_, _ = fmt.Fprintf(c.ErrOrStderr(), "some checks got no answer in time; asking again, for up to %s\n", limit.Round(time.Second))
+	})
+}
+
+// withLocalFacts adds what only this machine knows: its backups, its kubeconfig, and the inventory's path.
+func withLocalFacts(st status.Status, s *session.Session, inventory string) status.Status {
+	st = warnWithoutBackup(st, s.Cluster, s.BaseDir)
 	return warnOfExpiringLogins(st, s.Cluster).WithInventory(inventory)
 }
 
@@ -105,7 +115,7 @@ func collectStatus(ctx context.Context, s *session.Session, inventory string) st
 func watchStatus(ctx context.Context, s *session.Session, view *tables.StatusView, inventory string, interval time.Duration) error {
 	last := quorum.Unknown
 	for {
-		st := collectStatus(ctx, s, inventory)
+		st := withLocalFacts(status.Collect(ctx, s), s, inventory)
 		if ctx.Err() != nil { // discard the interrupted round
 			return exitcode.StatusError(last)
 		}

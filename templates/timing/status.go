@@ -10,6 +10,9 @@ const (
 	StatusHostBudget = 3500 * time.Millisecond
 )
 
+// SecondRound multiplies these budgets for a status that asks again, because it found nothing but late answers.
+const SecondRound = 4
+
 // How long status waits for a connection. A silent host gets three times what the others
 // took, clamped between MinConnectWait and MaxConnectWait. A host that has sent its SSH
 // banner gets MaxConnectWait. A dead host must not delay the report, and a slow one must not

@@ -2,6 +2,7 @@ package status
 
 import (
 	"context"
+	"slices"
 	"time"
 
 	"github.com/ha-install/ha-install/provision/base/units"
@@ -10,6 +11,7 @@ import (
 	"github.com/ha-install/ha-install/provision/report/status/judge"
 	"github.com/ha-install/ha-install/provision/report/status/read"
 	"github.com/ha-install/ha-install/provision/run/session"
+	"github.com/ha-install/ha-install/templates/timing"
 )
 
 // Collect probes everything in parallel and changes nothing. It never fails: missing
@@ -22,6 +24,26 @@ func Collect(ctx context.Context, s *session.Session) Status {
 	st := Of(s.Cluster.Metadata.Name, seen)
 	st.Took = units.Seconds(took.Round(time.Millisecond))
 	return st
+}
+
+// CollectPatiently is Collect, with a longer second round if the first one found no fault but late answers.
+// Busy hosts are then no false alarm, and a real fault is still reported at once. It tells waiting that round's limit.
+func CollectPatiently(ctx context.Context, s *session.Session, waiting func(time.Duration)) Status {
+	first := Collect(ctx, s)
+	if !first.lacksOnlyTime() || ctx.Err() != nil {
+		return first
+	}
+	limit := timing.SecondRound * s.ScaleTimeout(timing.StatusBudget)
+	waiting(limit)
+	s.SetStatusBudget(limit)
+	second := Collect(ctx, s)
+	second.Took += first.Took
+	return second
+}
+
+func (st Status) lacksOnlyTime() bool {
+	isFault := func(c Cause) bool { return !facts.AsksForTime(c.command) }
+	return len(st.Causes) > 0 && !slices.ContainsFunc(st.Causes, isFault)
 }
 
 // Of judges what a round has seen.

@@ -66,11 +66,15 @@ func ConnectWithin(ctx context.Context, c *inventory.Cluster, baseDir string, di
 
 // SetStatusBudget scales all host timeouts of a status by budget / timing.StatusBudget.
 func (s *Session) SetStatusBudget(budget time.Duration) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
 	s.timeoutScale = float64(budget) / float64(timing.StatusBudget)
 }
 
 // ScaleTimeout scales a host timeout to the session's status budget.
 func (s *Session) ScaleTimeout(d time.Duration) time.Duration {
+	s.mu.Lock()
+	defer s.mu.Unlock()
 	return time.Duration(float64(d) * s.timeoutScale)
 }
 

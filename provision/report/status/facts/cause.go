@@ -86,11 +86,14 @@ func (c Cause) NeedingTime() Cause {
 	return c.ShownBy(statusAfter(0), "A slow link or a busy host needs more time.")
 }
 
+// AsksForTime reports whether a command is that of NeedingTime.
+func AsksForTime(command advice.Command) bool { return command.Like(statusAfter(0)) }
+
 // WithLongerTimeout tells the causes of the probes, which do not know it, the limit of this round.
 func WithLongerTimeout(causes []Cause, limit time.Duration) []Cause {
 	for i, c := range causes {
-		if longer := statusAfter(limit); c.Command.Like(longer) {
-			causes[i] = c.Running(longer)
+		if AsksForTime(c.Command) {
+			causes[i] = c.Running(statusAfter(limit))
 		}
 	}
 	return causes

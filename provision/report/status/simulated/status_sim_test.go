@@ -128,6 +128,44 @@ func TestALongerTimeoutWaitsForSlowHosts(t *testing.T) {
 	})
 }
 
+// Busy hosts must raise no alarm, and must not delay the news of a real fault.
+func TestLateAnswersAloneGetASecondRound(t *testing.T) {
+	t.Parallel()
+	fakeclock.Run(t, func(t *testing.T) {
+		c := clusters.Prod()
+		w := scenario.NewWorld(t, c)
+		scenario.MustApply(t, w, c, scenario.BaseDirs(t)[0])
+		for _, row := range []struct {
+			name   string
+			slow   sluggish
+			dead   string
+			want   quorum.State
+			rounds int
+		}{
+			{name: "idle hosts", want: quorum.Pass, rounds: 1},
+			{name: "slow files", slow: sluggish{files: 2 * time.Second}, want: quorum.Pass, rounds: 2},
+			{name: "files that never come", slow: sluggish{files: time.Hour}, want: quorum.Unknown, rounds: 2},
+			{name: "a dead worker beside busy hosts", slow: sluggish{files: time.Hour}, dead: "w-1", want: quorum.Unknown, rounds: 1},
+		} {
+			ctx, cancel := context.WithCancel(w.Begin(t.Context(), nil))
+			sess := session.ConnectAsync(ctx, c, "", func(ctx context.Context, c *inventory.Cluster, ih inventory.Host, dir string) (host.Host, error) {
+				if ih.Name == row.dead {
+					return nil, &host.UnreachableError{Host: ih.Name, Address: ih.Address, Err: context.DeadlineExceeded}
+				}
+				h, err := w.Dial(ctx, c, ih, dir)
+				return sluggish{h, row.slow.files, row.slow.tunnels}, err
+			})
+			rounds := 1
+			st := status.CollectPatiently(ctx, sess, func(time.Duration) { rounds++ })
+			if st.State != row.want || rounds != row.rounds {
+				t.Errorf("%s: %s after %d rounds, want %s after %d: %q %+v", row.name, st.State, rounds, row.want, row.rounds, st.Problems, st.Causes)
+			}
+			sess.Close()
+			cancel()
+		}
+	})
+}
+
 // mute is a host that takes connections and answers nothing.
 type mute struct {
 	host.Host
