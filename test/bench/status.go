@@ -13,6 +13,8 @@ import (
 // statusPairs is odd, so that one pair is the median.
 const statusPairs = 7
 
+const joinBatch = 50
+
 // statusRows prints what status takes beside the last release: on the lab's hosts, with light workers, and on a full
 // cluster. Both programs look at the same cluster, which this one has installed. It leaves that cluster full.
 func (b *bench) statusRows(ctx context.Context, w io.Writer, hosts int) error {
@@ -29,7 +31,7 @@ func (b *bench) statusRows(ctx context.Context, w io.Writer, hosts int) error {
 		return err
 	}
 	err := b.withLight(ctx, hosts-len(own), func(light []lab.LightHost) error {
-		if _, err := b.onFleet(ctx, b.binary, "status-join", "apply", light, bundle); err != nil {
+		if err := b.joinInBatches(ctx, light, bundle); err != nil {
 			return err
 		}
 		return b.statusRow(ctx, w, fmt.Sprint(hosts, " hosts"), light, bundle)
@@ -42,6 +44,24 @@ func (b *bench) statusRows(ctx context.Context, w io.Writer, hosts int) error {
 		return err
 	}
 	return b.statusRow(ctx, w, fmt.Sprintf("a full cluster of %d MB", size/1e6), nil, "")
+}
+
+// joinInBatches is not timed. All light workers share the processors with the masters, and more joins at once
+// starve their sshd and systemd. A second apply joins those that the first one has left out.
+func (b *bench) joinInBatches(ctx context.Context, light []lab.LightHost, bundle string) error {
+	for joined := 0; joined < len(light); {
+		joined = min(joined+joinBatch, len(light))
+		r, err := b.onFleet(ctx, b.binary, "status-join", "apply", light[:joined], bundle)
+		if err != nil {
+			say("once more: %.300v", err)
+			r, err = b.onFleet(ctx, b.binary, "status-join-again", "apply", light[:joined], bundle)
+		}
+		if err != nil {
+			return err
+		}
+		say("%d light workers have joined: %s", joined, seconds(r.took))
+	}
+	return nil
 }
 
 func (b *bench) statusRow(ctx context.Context, w io.Writer, title string, light []lab.LightHost, bundle string) error {
