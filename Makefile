@@ -179,7 +179,7 @@ e2e: lab-program browser lab-up ## The quick suite in containers: an install, a 
 	@./test/suite.sh -timeout 45m ./test/e2e -run TestCluster
 
 # See test/e2e/suites_test.go. Each suite starts from any state of the lab, and may take an hour.
-SUITES := core lab network restarts sequences walks keys years failures recovery members five-masters installs hosts adopt layouts routed routed-dual-stack routed-ipv6 endpoint endpoint-modes dual-stack ipv6-only add-ipv6 cilium cilium-repairs to-cilium upgrades versions released upgrade-faults upgrade-kills lived-in causes calls decay no-false-alarm sick log unattended declaration tenants application shapes maintenance addresses manual far far-verbs transfers weight weight-planned machines kernel defaults arm64 conformance settings
+SUITES := core lab network restarts sequences walks keys years failures recovery members five-masters installs hosts adopt layouts routed routed-dual-stack routed-ipv6 endpoint endpoint-modes dual-stack ipv6-only add-ipv6 cilium cilium-repairs to-cilium upgrades versions released upgrade-faults upgrade-kills lived-in causes calls decay no-false-alarm sick log unattended left-alone leavers declaration tenants application shapes maintenance addresses manual far far-verbs transfers weight weight-planned machines kernel defaults greedy-pods arm64 conformance settings
 SOFTWARE_members := -distribution bookworm -distribution noble -distribution trixie
 SOFTWARE_maintenance := $(SOFTWARE_members)
 SOFTWARE_addresses := -cilium
@@ -196,6 +196,7 @@ SOFTWARE_routed-dual-stack := -tested 2
 SOFTWARE_cilium := -tested 2 -cilium
 SOFTWARE_cilium-repairs := -cilium
 SOFTWARE_released := -tested 2 -released
+SOFTWARE_left-alone := -released
 SOFTWARE_to-cilium := -cilium
 SOFTWARE_tenants := -tested 2 -released
 SOFTWARE_application := -tested 2 -application
@@ -221,7 +222,7 @@ evidence: go ## Write test/evidence.md, the table of what is tested, from the re
 	$(RECORD) page
 
 .PHONY: emulator
-suite-machines suite-kernel suite-defaults suite-arm64: emulator
+suite-machines suite-kernel suite-defaults suite-greedy-pods suite-arm64: emulator
 emulator:
 	@./test/deps.sh machines
 

@@ -165,11 +165,7 @@ func turnOnOld(t *testing.T, hosts ...string) {
 	t.Helper()
 	turnOn(t, hosts...)
 	for _, host := range hosts {
-		awaitOnHost(t, host, "the guard's verdict", "journalctl -b -u kubelet | grep -q 'etcd has gone on without'")
-		awaitOnHost(t, host, "the end of the boot", "systemctl is-system-running | grep -qE 'running|degraded'")
-		if running := shell(t, host, "pgrep -l -x 'kubelet|etcd|kube-apiserver|keepalived'; exit 0"); running != "" {
-			t.Errorf("%s has left the cluster, and runs %s", host, running)
-		}
+		wantKeptOut(t, host, "kubelet")
 		shell(t, host, "systemctl start kubelet; ! systemctl is-enabled --quiet keepalived || systemctl start keepalived")
 	}
 }

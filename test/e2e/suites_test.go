@@ -33,7 +33,16 @@ func suites() map[string][]part {
 		"core":           coreSuite(),
 		"released":       releasedSuite(),
 		"defaults":       {{"the README's inventory", shippedDefaults}},
+		"greedy-pods":    {{"pods take everything", podsTakeEverything}},
 		"cilium-repairs": ciliumRepairs(),
+		"left-alone": {
+			{"a database of the last release", aDatabaseOfTheLastRelease},
+			{"a burst fills etcd", aBurstFillsEtcd},
+		},
+		"leavers": {
+			{"hosts leave", hostsLeave},
+			{"old masters boot", oldMastersBoot},
+		},
 		"tenants": {
 			{"addons left out, and a reboot", tenantsAreSafe},
 			{"charts of the last release", chartsOfTheLastRelease},
