@@ -52,10 +52,11 @@ a master that has left the inventory is deleted.`,
 		if file == "" {
 			file = clientcmd.NewDefaultPathOptions().GetDefaultFilename()
 		}
+		name := config.CurrentContext
 		if err := mergeKubeconfig(file, config); err != nil {
 			return err
 		}
-		if name := cluster.Metadata.Name; config.CurrentContext != name {
+		if config.CurrentContext != name {
 			_, _ = fmt.Fprintf(c.OutOrStdout(), "kept the entries named %s, which belong to another cluster\n", name)
 		}
 		fmt.Fprintf(c.OutOrStdout(), "context %s is now the current one in %s\n", config.CurrentContext, file)

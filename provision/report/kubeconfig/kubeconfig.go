@@ -31,7 +31,7 @@ func Admin(ctx context.Context, s *session.Session) (*clientcmdapi.Config, error
 	for _, ih := range s.Cluster.ControlPlanes() {
 		data, err := s.On(ih.Name).ReadFile(ctx, kubehost.AdminConf)
 		if err == nil {
-			config, err := renameKubeconfig(data, s.Cluster.Metadata.Name, "https://"+s.Endpoint())
+			config, err := renameKubeconfig(data, entryName(ctx, s), "https://"+s.Endpoint())
 			if err == nil {
 				leadToMasters(config, s.Cluster, ih)
 				err = outlastRotation(ctx, s, config)

@@ -1,6 +1,7 @@
 package kubeconfig
 
 import (
+	"context"
 	"crypto/x509"
 	"fmt"
 	"slices"
@@ -8,7 +9,25 @@ import (
 
 	clientcmdapi "k8s.io/client-go/tools/clientcmd/api"
 	certutil "k8s.io/client-go/util/cert"
+
+	"github.com/ha-install/ha-install/inventory"
+	"github.com/ha-install/ha-install/provision/base/parallel"
+	"github.com/ha-install/ha-install/provision/run/session"
+	"github.com/ha-install/ha-install/provision/run/state"
 )
+
+// entryName is the cluster's name, or NAME-trial for a trial restore. That has production's name and CA,
+// and would replace production's entries.
+func entryName(ctx context.Context, s *session.Session) string {
+	trials := parallel.Map(s.Connected(s.Cluster.ControlPlanes()), func(ih inventory.Host) bool {
+		note, _ := state.RestoreRecord.Read(ctx, s.On(ih.Name)) // a damaged note must not cost the login
+		return note != nil && note.Manifest.Snapshot.Trial
+	})
+	if slices.Contains(trials, true) {
+		return s.Cluster.Metadata.Name + "-trial"
+	}
+	return s.Cluster.Metadata.Name
+}
 
 // AvoidOtherClusters renames the entries of a kubeconfig from Admin to NAME-2, NAME-3 and so on, until
 // they replace nothing in file that belongs to another cluster.

@@ -8,6 +8,8 @@ import (
 	"time"
 
 	"github.com/ha-install/ha-install/provision/backup"
+	"github.com/ha-install/ha-install/provision/report/kubeconfig"
+	"github.com/ha-install/ha-install/provision/run/session"
 	"github.com/ha-install/ha-install/provision/workflow/restore"
 	"github.com/ha-install/ha-install/test/helper/clusters"
 	"github.com/ha-install/ha-install/test/helper/fakeclock"
@@ -43,6 +45,11 @@ func TestATrialStaysATrial(t *testing.T) {
 		keys, err := backup.ReadKeys(filepath.Join(lost.Options.From, backup.KeysFile), trial.Openers, backup.Read(trial.From).Manifest.CASHA256, time.Now())
 		if production := backup.IdentityIn(keys); err != nil || production.None() || own.None() || own.Has(production) {
 			t.Errorf("the trial has the identity %v, production %v: %v", own, production, err)
+		}
+		s := session.Connect(t.Context(), c, dirs[0], w.Dial)
+		defer s.Close()
+		if login, err := kubeconfig.Admin(t.Context(), s); err != nil || login.CurrentContext != c.Metadata.Name+"-trial" {
+			t.Errorf("the trial's login would replace production's: %v", err)
 		}
 		if _, err := scenario.RestoreAll(t.Context(), w, c, dirs[0], lost.Options, nil, nil); !strings.Contains(fmt.Sprint(err), "these masters run a trial") {
 			t.Errorf("production's backup on the trial: %v", err)
