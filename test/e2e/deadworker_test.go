@@ -22,7 +22,7 @@ const statefulOnTheSpare = `{"apiVersion": "apps/v1", "kind": "StatefulSet", "me
 
 // deadWorker drills the loss of a worker. It then powers the spare one off twice: for a maintenance, and for good.
 func deadWorker(t *testing.T) {
-	bareSpareNamed(t, spareWorker)
+	borrowSpares(t, spareWorker) // if it booted again, its kubelet would register its Node
 	path := writeInventory(t, append(slices.Clone(baseHosts), spareWorker), nil)
 	ha(t, "apply", path).want(t, 0)
 	awaitFaultless(t, path, 3*time.Minute)

@@ -5,6 +5,7 @@ package e2e
 import (
 	"context"
 	"crypto/rand"
+	"encoding/base64"
 	"os"
 	"path/filepath"
 	"slices"
@@ -31,8 +32,9 @@ func hostsLeave(t *testing.T) {
 	borrowSpares(t, newcomer)
 	borrowHosts(t)
 	password, stored := rand.Text(), rand.Text()
-	c := markedCluster{login: filepath.Join(t.TempDir(), "login"), marks: []string{password, stored}}
-	if err := os.WriteFile(c.login, []byte("puller:"+password), 0o600); err != nil {
+	login := []byte("puller:" + password)
+	c := markedCluster{login: filepath.Join(t.TempDir(), "login"), marks: []string{password, base64.StdEncoding.EncodeToString(login), stored}}
+	if err := os.WriteFile(c.login, login, 0o600); err != nil {
 		t.Fatal(err)
 	}
 	path := c.inventory(t, baseHosts...)
