@@ -79,7 +79,6 @@ func aDatabaseOfTheLastRelease(t *testing.T) {
 	}
 	all := prepareTenants(t)
 	recreate(t, all.hosts...)
-	t.Cleanup(func() { removeSpares(t) })
 	path := all.inventory(t, lab.DefaultVersion)
 	if out, err := exec.CommandContext(t.Context(), released, "apply", path).CombinedOutput(); err != nil {
 		t.Fatalf("%v\n%s", err, out)

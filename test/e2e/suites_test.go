@@ -36,8 +36,8 @@ func suites() map[string][]part {
 		"greedy-pods":    {{"pods take everything", podsTakeEverything}},
 		"cilium-repairs": ciliumRepairs(),
 		"left-alone": {
-			{"a database of the last release", aDatabaseOfTheLastRelease},
 			{"a burst fills etcd", aBurstFillsEtcd},
+			{"a database of the last release", aDatabaseOfTheLastRelease}, // last: it leaves a second worker
 		},
 		"leavers": {
 			{"hosts leave", hostsLeave},
