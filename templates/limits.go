@@ -99,6 +99,11 @@ func kubeletLimits(c *inventory.Cluster, h inventory.Host) File {
 		"EnvironmentFile=-"+kubeletLimitsEnv)
 }
 
+// LimitsReserve reports whether a node whose KubeletLimitsPath has this content gets ha-install's reservations.
+func LimitsReserve(dropIn []byte) bool {
+	return strings.Contains(string(dropIn), kubeletLimitsEnv+" reserve")
+}
+
 // Reserves reports whether the inventory leaves a node's reservations to ha-install.
 func Reserves(c *inventory.Cluster, h inventory.Host) bool {
 	return !setsKubeletField(c, h, "kubeReserved", "systemReserved", "reservedSystemCPUs", "reservedMemory") &&

@@ -7,15 +7,18 @@ import (
 	"io"
 	"io/fs"
 	"net/netip"
+	"os"
 	"path"
 	"path/filepath"
 	"sync"
+	"syscall"
 	"time"
 
 	"github.com/coreos/go-systemd/v22/daemon"
 
 	"github.com/ha-install/ha-install/inventory"
 	"github.com/ha-install/ha-install/provision/backup/schedule"
+	"github.com/ha-install/ha-install/provision/machine/memory"
 	"github.com/ha-install/ha-install/provision/report/status"
 	"github.com/ha-install/ha-install/provision/run/resident"
 	"github.com/ha-install/ha-install/provision/workflow/watch"
@@ -23,7 +26,7 @@ import (
 )
 
 // Resident is the program that stays on a master, in templates.LogService. It records the log and watches the cluster,
-// as far as each has a configuration. It always keeps clients from foreign data.
+// as far as each has a configuration. It always keeps clients from foreign data, and memory from a pod that leaks.
 type Resident struct {
 	BackupConfig, AlertsConfig string // paths
 	Version                    string
@@ -60,9 +63,12 @@ func (r Resident) Run(ctx context.Context) error {
 		guard := watch.Options{Master: watch.Local("this master"), Fence: watch.LocalFence, Tell: r.Tell}
 		jobs = append(jobs, func(ctx context.Context, alive func()) { watch.Guard(ctx, guard, alive) })
 	}
+	jobs = append(jobs, memory.Keeper{Root: os.DirFS("/"), Kill: kill, Tell: r.Tell}.Run)
 	runJobs(ctx, jobs, func() { _, _ = daemon.SdNotify(false, daemon.SdNotifyWatchdog) }) // if systemd hears nothing, it restarts the unit
 	return nil
 }
+
+func kill(pid int) error { return syscall.Kill(pid, syscall.SIGKILL) }
 
 // runJobs calls feed whenever all jobs have been alive since the last time, so that one cannot hide that the other hangs.
 func runJobs(ctx context.Context, jobs []job, feed func()) {
