@@ -11,24 +11,26 @@ import (
 
 	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/client-go/tools/clientcmd"
 
 	"github.com/ha-install/ha-install/provision/workflow/drill/probe"
 )
 
 const (
-	// greedTime is how long each greedy pod may run. It is restarted when the kernel kills it.
+	// greedTime is how long each greedy pod may run. It is restarted when it is killed.
 	greedTime = 150 * time.Second
 	// emulatedRequest is the time that an emulated API server gets for a write.
 	emulatedRequest = 10 * time.Second
 )
 
-// greedyPod is a Perl program without requests or limits, and a script by which the host shows that it met a limit.
-type greedyPod struct{ name, program, met string }
+// greedyPod is a Perl program without requests or limits, and a script by which the host shows that it was at work.
+type greedyPod struct{ name, program, evidence string }
 
 var greedyPods = []greedyPod{
 	{"memory-leak", `my @kept; while (1) { push @kept, "x" x (4 << 20); select undef, undef, undef, 0.1 }`,
-		`dmesg | grep -q 'Killed process.*(perl)' || journalctl -u kubelet | grep -q 'pod is evicted.*memory-leak'`},
-	{"fork-bomb", `fork while 1`, `dmesg | grep -q 'fork rejected by pids controller'`},
+		`journalctl -u hainstall-log | grep -q 'killed process.*perl'`},
+	// An emulator needs ten minutes to reach the limit of processes.
+	{"fork-bomb", `fork while 1`, `[ "$(cat /sys/fs/cgroup/kubepods.slice/kubepods-besteffort.slice/pids.current)" -gt 500 ]`},
 	// It allocates 500 MB a second, as a fast disk would, and takes the last bytes by writing them.
 	{"disk-filler", `sleep 1 until system "/usr/bin/fallocate", "-l", "500M", "/scratch/" . $n++;
 		open my $f, ">", "/scratch/rest"; while (1) { syswrite $f, "x" x 65536 or sleep 1 }`,
@@ -49,6 +51,7 @@ func podsTakeEverything(t *testing.T) {
 		delete(d.spec(), "kubeadm") // the containers' settings
 	})
 	ha(t, "apply", path).want(t, 0)
+	time.Sleep(emulatedStatusPause) // for the first backup
 	kubeconfig := kubeconfigOf(t, path)
 	for _, pod := range greedyPods {
 		t.Run(pod.name, func(t *testing.T) { pod.harmsNothing(t, kubeconfig) })
@@ -56,23 +59,39 @@ func podsTakeEverything(t *testing.T) {
 }
 
 func (p greedyPod) harmsNothing(t *testing.T, kubeconfig string) {
-	const servers = "pidof etcd kube-apiserver"
-	before := patientShell(t, servers)
-	ps := startProbes(t, kubeconfig, asTheyAre, func(c *probe.Config) { c.Rate, c.Timeout = 1, emulatedRequest })
 	const control = "kubectl --kubeconfig /etc/kubernetes/admin.conf --namespace kube-system "
+	// pidof would wait for each process of the fork bomb.
+	const servers = control + "get pods -l 'component in (etcd,kube-apiserver)' -o 'jsonpath={..containerID}'"
+	before := patientShell(t, servers)
+	ps := startGentleProbe(t, kubeconfig)
 	patientShell(t, `printf %s "$0" | `+control+"create -f -", p.manifest(t))
 	time.Sleep(greedTime)
 	t.Log(patientShell(t, "cat /proc/loadavg; free -m; df -m /; "+control+"get pods"))
-	patientShell(t, p.met)
+	patientShell(t, p.evidence)
 	patientShell(t, control+"delete pod --ignore-not-found --grace-period 1 "+p.name)
 	if after := patientShell(t, servers); after != before {
-		t.Errorf("the processes of etcd and the API server were %s, and are %s", before, after)
+		t.Errorf("the containers of etcd and the API server were %s, and are %s", before, after)
 	}
 	for _, report := range ps.readBack(t, p.name) {
 		if len(report.Failures) > 0 {
 			t.Errorf("%d requests failed, such as %v", len(report.Failures), report.Failures[0])
 		}
 	}
+}
+
+// startGentleProbe writes once a second over one connection, because handshakes are dear in an emulator.
+func startGentleProbe(t *testing.T, kubeconfig string) probes {
+	endpoint, err := clientcmd.BuildConfigFromFlags("", kubeconfig)
+	if err != nil {
+		t.Fatal(err)
+	}
+	endpoint.Wrap(inBulk)
+	config := probe.Config{REST: endpoint, Rate: 1, Kind: probe.LongLived, Patient: true, Timeout: emulatedRequest}
+	p, err := probe.Start(context.Background(), config)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return probes{{p, config.Rate}}
 }
 
 // manifest borrows the host's Perl, so the pod needs a namespace that allows host paths.
