@@ -20,8 +20,9 @@ var descriptions = map[inventory.Default]string{
 	inventory.DefaultExternalIPs: "no Service may claim an external IP",
 	inventory.DefaultKubeletTLS:  "the API servers verify the kubelets' certificates",
 	inventory.DefaultMerging:     "an empty section, or a list of admission plugins, drops no protection",
-	inventory.DefaultResources:   "each node reserves memory and CPU and limits a pod's processes; etcd and the API server request more",
-	inventory.DefaultUnits:       "the daemons' memory is protected, containers may open 65,535 files, and masters register with their taints",
+	inventory.DefaultResources: "each node reserves memory and CPU and limits a pod's processes; etcd and the API server request more; " +
+		"a master that is short of memory kills a pod's process that is far above its request",
+	inventory.DefaultUnits: "the daemons' memory is protected, containers may open 65,535 files, and masters register with their taints",
 }
 
 // Verdict is what an upgrade does about one default that the cluster lacks.

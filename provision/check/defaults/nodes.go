@@ -129,7 +129,8 @@ func futureRequests(pod *corev1.Pod, memory int64) corev1.ResourceList {
 	return resourcehelper.PodRequests(pod, resourcehelper.PodResourcesOptions{})
 }
 
-// spareMemory is the kubelet's threshold of eviction, twice, in MiB.
+// spareMemory is the kubelet's threshold of eviction, twice, in MiB. With the reservation, it also exceeds what
+// memory.Keeper keeps free.
 const spareMemory = 200
 
 // shortage says what a node would lack under the limits, or returns "".

@@ -10,7 +10,7 @@ import (
 const Page = "test/evidence.md"
 
 // emulated are the suites whose hosts have their own kernel.
-var emulated = []string{"machines", "kernel", "defaults", "arm64"}
+var emulated = []string{"machines", "kernel", "defaults", "greedy-pods", "arm64"}
 
 // A row names its suites in a comment, which readers do not see.
 var evidenceCell = regexp.MustCompile(`\| [^|\n]*?<!-- ([-a-z0-9 ]+) --> \|`)
