@@ -29,7 +29,7 @@ type greedyPod struct{ name, program, evidence string }
 var greedyPods = []greedyPod{
 	{"memory-leak", `my @kept; while (1) { push @kept, "x" x (4 << 20); select undef, undef, undef, 0.1 }`,
 		`journalctl -u hainstall-log | grep -q 'killed process.*perl'`},
-	// An emulator needs ten minutes to reach the limit of processes.
+	// In an emulator, it does not reach the limit of processes within minutes.
 	{"fork-bomb", `fork while 1`, `[ "$(cat /sys/fs/cgroup/kubepods.slice/kubepods-besteffort.slice/pids.current)" -gt 500 ]`},
 	// It allocates 500 MB a second, as a fast disk would, and takes the last bytes by writing them.
 	{"disk-filler", `sleep 1 until system "/usr/bin/fallocate", "-l", "500M", "/scratch/" . $n++;
