@@ -28,9 +28,13 @@ type greedyPod struct{ name, program, evidence string }
 
 var greedyPods = []greedyPod{
 	{"memory-leak", `my @kept; while (1) { push @kept, "x" x (4 << 20); select undef, undef, undef, 0.1 }`,
-		`journalctl -u hainstall-log | grep -q 'killed process.*perl'`},
-	// In an emulator, it does not reach the limit of processes within minutes.
-	{"fork-bomb", `fork while 1`, `[ "$(cat /sys/fs/cgroup/kubepods.slice/kubepods-besteffort.slice/pids.current)" -gt 500 ]`},
+		`journalctl -u hainstall-log | grep -q 'killed the container of "perl"'`},
+	// None of its 64 processes gets large. They take another name, so that the journal tells them apart.
+	{"shared-leak", `$0 = "workers"; fork for 1 .. 6; my @kept; while (1) { push @kept, "x" x (1 << 20); sleep 2 }`,
+		`journalctl -u hainstall-log | grep -q 'killed the container of "workers"'`},
+	// In an emulator, it does not reach the limit of processes within minutes. It may run out of memory first.
+	{"fork-bomb", `$0 = "bomb"; fork while 1`, `[ "$(cat /sys/fs/cgroup/kubepods.slice/kubepods-besteffort.slice/pids.current)" -gt 500 ] ||
+		journalctl -u hainstall-log | grep -q 'killed the container of "bomb"'`},
 	// It allocates 500 MB a second, as a fast disk would, and takes the last bytes by writing them.
 	{"disk-filler", `sleep 1 until system "/usr/bin/fallocate", "-l", "500M", "/scratch/" . $n++;
 		open my $f, ">", "/scratch/rest"; while (1) { syswrite $f, "x" x 65536 or sleep 1 }`,

@@ -2,9 +2,11 @@ package memory
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"io/fs"
 	"strings"
+	"syscall"
 	"time"
 
 	"github.com/ha-install/ha-install/provision/base/units"
@@ -14,7 +16,7 @@ import (
 
 const (
 	period = time.Second
-	// release is how long a killed process gets to give its memory back, before another is blamed.
+	// release is how long a killed container gets to give its memory back, before another is blamed.
 	release = 5 * time.Second
 )
 
@@ -46,11 +48,14 @@ func (k Keeper) reserves() bool {
 	return templates.LimitsReserve(dropIn)
 }
 
+// end kills all processes, as the kernel does under cgroup v2. A parent would replace a single one, and leak on.
 func (k Keeper) end(hog Hog) {
-	if err := k.Kill(hog.PID); err != nil {
-		k.Tell(fmt.Sprintf("memory is short, and process %d (%q) cannot be killed: %v", hog.PID, hog.Name, err))
-		return
+	for _, pid := range hog.PIDs {
+		if err := k.Kill(pid); err != nil && !errors.Is(err, syscall.ESRCH) {
+			k.Tell(fmt.Sprintf("memory is short, and process %d in /%s cannot be killed: %v", pid, hog.Cgroup, err))
+			return
+		}
 	}
-	k.Tell(fmt.Sprintf("only %s of memory were left, so ha-install killed process %d (%q), which held %s, %s above its request, in %s",
-		units.Bytes(max(0, hog.Left)), hog.PID, hog.Name, units.Bytes(hog.Holds), units.Bytes(hog.Excess), hog.Cgroup))
+	k.Tell(fmt.Sprintf("only %s of memory were left, so ha-install killed the container of %q, which held %s, %s above its request, in /%s",
+		units.Bytes(max(0, hog.Left)), hog.Name, units.Bytes(hog.Holds), units.Bytes(hog.Excess), hog.Cgroup))
 }
