@@ -179,12 +179,13 @@ e2e: lab-program browser lab-up ## The quick suite in containers: an install, a 
 	@./test/suite.sh -timeout 45m ./test/e2e -run TestCluster
 
 # See test/e2e/suites_test.go. Each suite starts from any state of the lab, and may take an hour.
-SUITES := core lab network restarts sequences walks keys years failures recovery members five-masters installs hosts adopt layouts routed routed-dual-stack routed-ipv6 endpoint endpoint-modes dual-stack ipv6-only add-ipv6 cilium cilium-repairs to-cilium upgrades versions released upgrade-faults upgrade-kills lived-in causes calls decay no-false-alarm sick log unattended left-alone leavers declaration tenants application shapes maintenance addresses manual far far-verbs transfers weight weight-planned machines kernel defaults greedy-pods arm64 conformance settings
+SUITES := core lab network restarts sequences walks keys years failures recovery members five-masters installs hosts adopt layouts routed routed-dual-stack routed-ipv6 endpoint endpoint-modes dual-stack ipv6-only add-ipv6 cilium cilium-repairs to-cilium upgrades versions released upgrade-faults upgrade-kills lived-in causes calls decay no-false-alarm no-false-eviction planned-work sick log unattended left-alone leavers declaration tenants application shapes maintenance addresses manual far far-verbs transfers weight weight-planned machines kernel defaults greedy-pods arm64 conformance settings
 SOFTWARE_members := -distribution bookworm -distribution noble -distribution trixie
 SOFTWARE_maintenance := $(SOFTWARE_members)
 SOFTWARE_addresses := -cilium
 SOFTWARE_hosts := -tested 3
 SOFTWARE_adopt := -tested 4
+SOFTWARE_planned-work := -tested 2
 SOFTWARE_upgrades := -tested 2
 SOFTWARE_versions := -tested 4 -k8s earlier-patch -k8s newest
 SOFTWARE_upgrade-faults := -tested 2

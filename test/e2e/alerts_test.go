@@ -13,6 +13,7 @@ import (
 
 	"github.com/ha-install/ha-install/templates"
 	"github.com/ha-install/ha-install/test/fake/receiver"
+	"github.com/ha-install/ha-install/test/lab"
 )
 
 const (
@@ -27,29 +28,38 @@ type alertedCluster struct {
 	path string
 }
 
-// theMastersTell leaves the cluster without alerts again.
-func theMastersTell(t *testing.T, plain string) {
+// withAlerts gives a cluster of that release a receiver, which must get each master's test.
+func withAlerts(t *testing.T, version string, edit func(document)) alertedCluster {
 	server, err := receiver.Start(t.Context(), theLab.Gateway, t.TempDir())
 	if err != nil {
 		t.Fatal(err)
 	}
-	defer server.Close()
-	c := alertedCluster{server, writeInventory(t, nil, func(d document) {
-		d.spec()["alerts"] = server.Alerts()
-		section(d.spec(), "alerts")["metricsPort"] = metricsPort
-	})}
 	t.Cleanup(func() {
+		server.Close()
 		if t.Failed() {
 			t.Log(askHosts(masters, "journalctl --unit "+templates.LogService+" --quiet --no-pager --lines 25; cat "+templates.AlertsStatePath))
 		}
+	})
+	c := alertedCluster{Server: server}
+	c.path = writeInventoryOf(t, version, nil, func(d document) {
+		c.declare(d)
+		edit(d)
 	})
 	began := time.Now()
 	ha(t, "apply", c.path).want(t, 0)
 	if tests := c.Since(began); len(tests) != len(masters) {
 		t.Fatalf("apply has sent %+v", tests)
 	}
+	return c
+}
+
+func (c alertedCluster) declare(d document) { d.spec()["alerts"] = c.Alerts() }
+
+// theMastersTell leaves the cluster without alerts again.
+func theMastersTell(t *testing.T, plain string) {
+	c := withAlerts(t, lab.DefaultVersion, func(d document) { section(d.spec(), "alerts")["metricsPort"] = metricsPort })
 	t.Run("all is well", c.allIsWell)
-	t.Run("planned work", c.plannedWork)
+	t.Run("planned work", func(t *testing.T) { c.sendsNothing(t, "reboot", c.path, "cp-1", "w-1") })
 	t.Run("a dead master, and lost quorum", c.deadMasters)
 
 	ha(t, "apply", plain).want(t, 0)
@@ -98,13 +108,29 @@ func (c alertedCluster) allIsWell(t *testing.T) {
 	}
 }
 
-func (c alertedCluster) plannedWork(t *testing.T) {
+// sendsNothing runs a command. The heartbeat shows afterwards that the watchers could have spoken.
+func (c alertedCluster) sendsNothing(t *testing.T, args ...string) {
 	began := time.Now()
-	ha(t, "reboot", c.path, "cp-1", "w-1").want(t, 0)
+	ha(t, args...).want(t, 0)
+	ended := time.Now()
 	time.Sleep(afterWork)
+	c.await(t, ended, receiver.Heartbeat, "", afterWork)
 	if heard := c.Since(began); len(heard) > 0 {
-		t.Errorf("a reboot has sent %+v", heard)
+		t.Errorf("%s has sent %+v", args[0], heard)
 	}
+}
+
+// plannedWorkSendsNothing restarts every part of a cluster that has a receiver, in three ways.
+func plannedWorkSendsNothing(t *testing.T) {
+	older(t)
+	c := withAlerts(t, lab.OlderVersion, fromBundle(theLab.Bundle(lab.OlderVersion)))
+	path := writeInventory(t, nil, c.declare)
+	t.Run("an upgrade", func(t *testing.T) { c.sendsNothing(t, "upgrade", "--yes", path) })
+	t.Run("a reboot of all hosts", func(t *testing.T) { c.sendsNothing(t, "reboot", path) })
+	t.Run("a rotation of the CAs", func(t *testing.T) {
+		c.sendsNothing(t, "certs", "rotate-ca", path)
+		c.sendsNothing(t, "certs", "rotate-ca", "--finish", path)
+	})
 }
 
 func (c alertedCluster) deadMasters(t *testing.T) {

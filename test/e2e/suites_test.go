@@ -118,6 +118,12 @@ func suites() map[string][]part {
 			{"decayed nodes", decayedNodes},
 		},
 		"no-false-alarm": {{"status beside tenants", noFalseAlarmWithTenants}},
+		"planned-work":   {{"planned work sends nothing", plannedWorkSendsNothing}},
+		"no-false-eviction": {
+			fresh,
+			{"ten minutes without quorum", onTheCluster(lostQuorumEvictsNothing)},
+			{"twenty deaths", onTheCluster(deathsMarkNoOtherNode)},
+		},
 		"manual": {
 			{"a calm install", calmInstall},
 			{"status on one screen", statusOnOneScreen},
