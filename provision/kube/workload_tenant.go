@@ -25,15 +25,20 @@ func likeATenant(spec corev1.PodSpec, node string) corev1.PodSpec {
 	return spec
 }
 
-// DeployStateful makes the workload as a StatefulSet.
-func (c *Client) DeployStateful(ctx context.Context, w Workload) error {
-	_, err := c.AppsV1().StatefulSets(w.Namespace).Create(ctx, &appsv1.StatefulSet{
+// StatefulSet returns the workload as a StatefulSet.
+func (w Workload) StatefulSet() *appsv1.StatefulSet {
+	return &appsv1.StatefulSet{
 		ObjectMeta: metav1.ObjectMeta{Name: w.Name, Labels: w.labels()},
 		Spec: appsv1.StatefulSetSpec{
 			ServiceName: w.Name, Selector: &metav1.LabelSelector{MatchLabels: w.labels()},
 			Template: corev1.PodTemplateSpec{ObjectMeta: metav1.ObjectMeta{Labels: w.labels()}, Spec: w.podSpec()},
 		},
-	}, metav1.CreateOptions{})
+	}
+}
+
+// DeployStateful makes the workload as a StatefulSet.
+func (c *Client) DeployStateful(ctx context.Context, w Workload) error {
+	_, err := c.AppsV1().StatefulSets(w.Namespace).Create(ctx, w.StatefulSet(), metav1.CreateOptions{})
 	return err
 }
 

@@ -24,6 +24,7 @@ const (
 	// deadFor is how long a host has been off when its repair begins.
 	deadFor                  = 2 * time.Minute
 	spareMaster, spareWorker = "cp-4", "w-2"
+	otherWorker              = "w-1"
 )
 
 // distances is the time of one verb nearby, and from restoreTrip away.
@@ -240,7 +241,7 @@ func outageTable(w io.Writer, then, now outageTimes) error {
 	timed("a dead node leaves the Services", func(t outageTimes) time.Duration { return t.worker.service })
 	timed("its Deployment's pod runs again", func(t outageTimes) time.Duration { return t.worker.deployment })
 	timed("the same with `failover: fast`", func(t outageTimes) time.Duration { return t.fastWorker.deployment })
-	timed("its StatefulSet's pod, without a volume, from the start of `remove --dead`", func(t outageTimes) time.Duration {
+	timed("its StatefulSet's pod, with an attached volume, from the start of `remove --dead`", func(t outageTimes) time.Duration {
 		return t.worker.statefulSet
 	})
 	timed("`replace` of a master that has been dead for two minutes", func(t outageTimes) time.Duration { return t.replace.near })

@@ -16,6 +16,7 @@ import (
 	"github.com/ha-install/ha-install/provision/kube"
 	"github.com/ha-install/ha-install/provision/software/upstream"
 	"github.com/ha-install/ha-install/test/lab"
+	"github.com/ha-install/ha-install/test/lab/volume"
 )
 
 // podPatience covers Kubernetes' own defaults, which take six minutes.
@@ -38,6 +39,8 @@ func (r *outageRun) loseWorker(ctx context.Context, speed inventory.Failover) (l
 	if err != nil {
 		return l, err
 	}
+	ctx, stop := context.WithCancel(ctx)
+	defer stop()
 	pods, err := r.startOnSpare(ctx)
 	if err != nil {
 		return l, err
@@ -70,7 +73,7 @@ func (r *outageRun) loseWorker(ctx context.Context, speed inventory.Failover) (l
 	return l, err
 }
 
-// tenant is a Deployment behind a Service, and a StatefulSet.
+// tenant is a Deployment behind a Service, and a StatefulSet with an attached volume.
 type tenant struct {
 	client        *kube.Client
 	web, database kube.Workload
@@ -90,7 +93,11 @@ func (r *outageRun) startOnSpare(ctx context.Context) (t tenant, _ error) {
 	}
 	t.web = kube.Workload{Namespace: metav1.NamespaceDefault, Name: "web", Image: upstream.ProbeImage, Prefers: spareWorker}
 	t.database = kube.Workload{Namespace: metav1.NamespaceDefault, Name: "database", Image: upstream.ProbeImage, Prefers: spareWorker}
-	if err := errors.Join(t.client.Deploy(ctx, t.web), t.client.Expose(ctx, t.web), t.client.DeployStateful(ctx, t.database)); err != nil {
+	if err := volume.StartDriver(ctx, r.lab, otherWorker, spareWorker); err != nil {
+		return t, err
+	}
+	go volume.Attach(ctx, t.client)
+	if err := errors.Join(t.client.Deploy(ctx, t.web), t.client.Expose(ctx, t.web), volume.Deploy(ctx, t.client, t.database)); err != nil {
 		return t, err
 	}
 	return t, errors.Join(t.await(ctx, t.database, true), t.awaitService(ctx, true))
