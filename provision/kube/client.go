@@ -1,6 +1,7 @@
 package kube
 
 import (
+	"bytes"
 	"context"
 	"fmt"
 	"net"
@@ -12,6 +13,7 @@ import (
 	"k8s.io/client-go/kubernetes"
 	"k8s.io/client-go/rest"
 	"k8s.io/client-go/tools/clientcmd"
+	"k8s.io/client-go/util/cert"
 
 	"github.com/ha-install/ha-install/provision/kube/paging"
 	"github.com/ha-install/ha-install/templates/timing"
@@ -30,6 +32,9 @@ type Client struct {
 	kubernetes.Interface
 	Server string // "https://198.51.100.21:6443"
 	config *rest.Config
+	// kubeconfig is what it was made of, and expiry the end of that login; zero if it has no certificate.
+	kubeconfig []byte
+	expiry     time.Time
 	// connection is shared by the typed and dynamic clients.
 	connection *http.Client
 
@@ -71,8 +76,20 @@ func NewClientOver(link *timing.Link, d Dialer, address string, kubeconfig []byt
 	if err != nil {
 		return nil, err
 	}
-	return &Client{Interface: typed, Server: config.Host, config: config, connection: connection, before: before}, nil
+	client := &Client{Interface: typed, Server: config.Host, config: config, kubeconfig: kubeconfig, connection: connection, before: before}
+	if chain, err := cert.ParseCertsPEM(config.CertData); err == nil {
+		client.expiry = chain[0].NotAfter
+	}
+	return client, nil
 }
+
+// ExpiresWithin reports whether the client's certificate expires within that time.
+func (c *Client) ExpiresWithin(d time.Duration) bool {
+	return !c.expiry.IsZero() && time.Until(c.expiry) < d
+}
+
+// Uses reports whether the client was made of this kubeconfig.
+func (c *Client) Uses(kubeconfig []byte) bool { return bytes.Equal(c.kubeconfig, kubeconfig) }
 
 // guarded calls before on every mutating request.
 type guarded struct {

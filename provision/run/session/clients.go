@@ -9,6 +9,7 @@ import (
 	"fmt"
 	"net"
 	"path"
+	"time"
 
 	"github.com/ha-install/ha-install/inventory"
 	"github.com/ha-install/ha-install/provision/base/failure"
@@ -26,18 +27,25 @@ import (
 //go:embed *.sh
 var scripts embed.FS
 
-// API returns a client for a host's API server, using the host's admin kubeconfig.
+// expiresSoon is longer than any step keeps a client.
+const expiresSoon = 24 * time.Hour
+
+// API returns a client for a host's API server, using the host's admin kubeconfig. A certificate that expires
+// soon may be renewed during the run, by an upgrade or by the host's timer, so its file is read each time.
 func (s *Session) API(ctx context.Context, ih inventory.Host) (*kube.Client, error) {
 	s.mu.Lock()
 	cached := s.apis[ih.Name]
 	s.mu.Unlock()
-	if cached != nil {
+	if cached != nil && !cached.ExpiresWithin(expiresSoon) {
 		return cached, nil
 	}
 	h := s.On(ih.Name)
 	kubeconfig, err := h.ReadFile(ctx, kubehost.AdminConf)
 	if err != nil {
 		return nil, failure.OnHost(ih.Name, err)
+	}
+	if cached != nil && cached.Uses(kubeconfig) {
+		return cached, nil
 	}
 	client, err := kube.NewClientOver(timing.LinkOf(ctx), h, net.JoinHostPort(ih.IP().String(), layout.APIPort), kubeconfig, s.checkMayChange)
 	if err != nil {

@@ -1,12 +1,16 @@
 package renew_test
 
 import (
+	"context"
 	"errors"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/ha-install/ha-install/provision/base/failure"
 	"github.com/ha-install/ha-install/provision/etcd/quorum"
+	"github.com/ha-install/ha-install/provision/kube"
+	"github.com/ha-install/ha-install/provision/run/session"
 	"github.com/ha-install/ha-install/provision/workflow/recovery"
 	"github.com/ha-install/ha-install/provision/workflow/renew"
 	"github.com/ha-install/ha-install/provision/workflow/restore"
@@ -69,6 +73,29 @@ func TestRenewWithTooFewMastersForQuorum(t *testing.T) {
 		}
 		if _, err := scenario.RecoverAll(t.Context(), w, c, dirs[0], w.Dial, scenario.OnlyCP1Survives, nil, nil); err != nil || scenario.NotRecovered(w) != "" {
 			t.Errorf("recover after it: %v; %s", err, scenario.NotRecovered(w))
+		}
+	})
+}
+
+// An upgrade or a timer renews admin.conf under a run that has logged in with the old one.
+func TestARunOutlastsTheCertificateThatItBeganWith(t *testing.T) {
+	t.Parallel()
+	c := clusters.Prod()
+	start := scenario.InstalledState(t, c, c)
+	fakeclock.Run(t, func(t *testing.T) {
+		w, master := start.World(t, c), c.ControlPlanes()[0]
+		w.Host(master.Name).Expire(time.Now().Add(time.Hour), "admin.conf")
+		ctx := w.Begin(t.Context(), nil)
+		s := session.Connect(ctx, c, "", w.Dial)
+		defer s.Close()
+		ask := s.WithAPIOf(master, func(ctx context.Context, api *kube.Client) error { return api.Readyz(ctx) })
+		if err := ask(ctx); err != nil {
+			t.Fatal(err)
+		}
+		w.Host(master.Name).Expire(time.Now().AddDate(1, 0, 0), "admin.conf")
+		time.Sleep(2 * time.Hour)
+		if err := ask(ctx); err != nil {
+			t.Errorf("after the first certificate's end: %v", err)
 		}
 	})
 }
