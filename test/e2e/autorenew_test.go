@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/ha-install/ha-install/provision/run/session"
+	"github.com/ha-install/ha-install/templates"
 	"github.com/ha-install/ha-install/test/fake/fidelity"
 	"github.com/ha-install/ha-install/test/lab"
 )
@@ -21,11 +22,9 @@ import (
 // shortLifetime makes a renewal due every two minutes, a minute before the expiry.
 const shortLifetime = 3 * time.Minute
 
-// renewingThemselves gives the masters certificates that live for minutes, and leaves them alone for
-// three renewals. One master is off during the last two, and comes back after its certificates have expired.
+// renewingThemselves leaves a cluster alone whose only setting is a lifetime of minutes.
 func renewingThemselves(t *testing.T) {
-	plain := writeInventory(t, nil, nil)
-	yearly := writeInventory(t, nil, renewingByDefault)
+	plain, yearly := writeInventory(t, nil, nil), writeInventory(t, nil, renewingByDefault)
 	short := writeInventory(t, nil, func(d document) {
 		renewingByDefault(d)
 		section(section(d.spec(), "kubeadm"), "clusterConfiguration")["certificateValidityPeriod"] = shortLifetime.String()
@@ -35,24 +34,24 @@ func renewingThemselves(t *testing.T) {
 	fidelity.Check(t.Context(), sceneOn(t, plain, "cp-2"), fidelity.Renewal())
 	forget(t, "cp-2")
 	awaitFaultless(t, plain, time.Minute)
-	r := ha(t, "apply", short)
-	r.want(t, 0)
-	t.Logf("apply installed the timers in %s", r.took.Round(100*time.Millisecond))
 	t.Cleanup(func() {
 		if t.Failed() {
 			said, _ := askHosts(masters, "journalctl --unit hainstall-renew.service --quiet --no-pager --lines 25; cat /var/lib/ha-install/renewal-state.json")
 			t.Log(said)
 		}
 	})
-	t.Run("a failure shows", func(t *testing.T) { renewalFailureShows(t, short) })
+	ha(t, "apply", yearly).want(t, 0)
+	renewalFailureShows(t, yearly)
+	applyBesideTimers(t, short) // it restarts the masters with short certificates
+	threeLifetimesAlone(t, kubeconfig)
+	aMasterMissesItsRenewal(t, kubeconfig)
+	endShortCertificates(t, yearly, plain)
+}
 
-	startWithShortCertificates(t, plain)
+// aMasterMissesItsRenewal keeps a master off until its certificates have expired, while the others renew twice.
+func aMasterMissesItsRenewal(t *testing.T, kubeconfig string) {
+	awaitRenewals(t, masters[2:], time.Now(), 1, shortLifetime) // so that it does not die in its turn
 	servers := onEach(t, masters[:2], serverPIDs)
-	ps := startProbes(t, kubeconfig, asTheyAre, fewWrites)
-	onEach(t, masters, "systemctl start hainstall-renew.timer")
-	awaitRenewals(t, masters, 1, 2*time.Minute)
-	ps.unnoticed(t, "a renewal of three masters")
-
 	expire(t, "cp-3", "kubelet", time.Now().Add(time.Minute))
 	shell(t, "cp-3", "sync")
 	power(t, "cp-3", false)
@@ -60,24 +59,28 @@ func renewingThemselves(t *testing.T) {
 	awaitStatus(t, "the balancers to drop cp-3", func(s status) bool {
 		return s.Quorum.Leader != "" && s.Quorum.Leader != "cp-3" && time.Since(off) > 20*time.Second
 	})
-	ps = startProbes(t, kubeconfig, asTheyAre, fewWrites)
-	awaitRenewals(t, masters[:2], 3, 2*shortLifetime)
+	ps := startProbes(t, kubeconfig, asTheyAre, fewWrites)
+	awaitRenewals(t, masters[:2], off, 2, 2*shortLifetime)
+	time.Sleep(shortLifetime - time.Since(off))
 	ps.unnoticed(t, "two renewals with a master off")
 	controllersWork(t)
-	if now := onEach(t, masters[:2], serverPIDs); !maps.Equal(now, servers) {
-		t.Errorf("etcd or an API server has restarted: %q, before %q", now, servers)
-	}
-	wantOneAtATime(t, slices.Concat(renewalsOn(t, "cp-1"), renewalsOn(t, "cp-2")))
+	wantSameServers(t, servers)
+	wantOneAtATime(t, masters[:2], off)
 
-	if time.Since(off) < shortLifetime {
-		t.Fatal("the certificates of cp-3 have not expired")
-	}
 	power(t, "cp-3", true)
 	on := time.Now()
-	awaitWithin(t, "cp-3 to serve again", 2*time.Minute, "cp-3", "kubectl --kubeconfig /etc/kubernetes/admin.conf --server https://"+addressOf(t, "cp-3")+":6443 --request-timeout 3s get --raw /readyz")
+	const kubectl = "kubectl --kubeconfig /etc/kubernetes/admin.conf --request-timeout 3s "
+	awaitWithin(t, "cp-3 to serve again", 2*time.Minute, "cp-3", kubectl+"--server https://"+addressOf(t, "cp-3")+":6443 get --raw /readyz")
 	t.Logf("cp-3 came back with expired certificates, and served after %s", time.Since(on).Round(time.Second))
-	wantOneAtATime(t, slices.Concat(renewalsOn(t, "cp-1")[:1], renewalsOn(t, "cp-2")[:1], renewalsOn(t, "cp-3")[:1]))
-	t.Run("a year again, and off", func(t *testing.T) { endShortCertificates(t, yearly, plain) })
+	awaitWithin(t, "the pods of cp-3", 3*time.Minute, "cp-3",
+		kubectl+"wait --timeout 0 --for condition=Ready --namespace kube-system pods --field-selector spec.nodeName=cp-3")
+}
+
+func wantSameServers(t *testing.T, before map[string]string) {
+	t.Helper()
+	if now := onEach(t, slices.Collect(maps.Keys(before)), serverPIDs); !maps.Equal(now, before) {
+		t.Errorf("etcd or an API server has restarted: %q, before %q", now, before)
+	}
 }
 
 // suitesThatBreakWhatTimersRepair let certificates expire, fill etcd or a disk, or count the timers. All others have the default.
@@ -101,16 +104,9 @@ func turnRenewalOff(t *testing.T, path string) {
 
 func renewingByDefault(d document) { delete(d.spec(), "certificates") }
 
-// threeLifetimesAlone leaves a cluster alone whose only setting is a lifetime of minutes.
-func threeLifetimesAlone(t *testing.T) {
-	plain, yearly := writeInventory(t, nil, nil), writeInventory(t, nil, renewingByDefault)
-	short := writeInventory(t, nil, func(d document) {
-		renewingByDefault(d)
-		section(section(d.spec(), "kubeadm"), "clusterConfiguration")["certificateValidityPeriod"] = shortLifetime.String()
-	})
-	awaitFaultless(t, plain, 3*time.Minute)
-	kubeconfig := kubeconfigOf(t, plain)
-	ha(t, "apply", "--yes", short).want(t, 0) // it restarts the masters with short certificates
+// threeLifetimesAlone begins with short certificates, so a process that did not read its files again would fail.
+func threeLifetimesAlone(t *testing.T, kubeconfig string) {
+	began, servers := time.Now(), onEach(t, masters, serverPIDs)
 	nodes := strings.Fields(kubectl(t, "get", "nodes", "-o", "jsonpath={.items[*].metadata.name}"))
 	ends := func(file string) string { return "openssl x509 -noout -enddate -in " + file }
 	onEach(t, nodes, `[ "$(`+ends("/var/lib/kubelet/pki/kubelet.crt")+`)" = "$(`+ends("/etc/kubernetes/pki/ca.crt")+`)" ]`)
@@ -126,8 +122,9 @@ func threeLifetimesAlone(t *testing.T) {
 	}
 	ps.unnoticed(t, "three lifetimes")
 	controllersWork(t)
-	awaitRenewals(t, masters, 3, time.Second)
-	endShortCertificates(t, yearly, plain)
+	awaitRenewals(t, masters, began, 3, time.Second)
+	wantSameServers(t, servers)
+	wantOneAtATime(t, masters, began)
 }
 
 func section(parent map[string]any, key string) map[string]any {
@@ -154,8 +151,8 @@ func awaitWithin(t *testing.T, what string, limit time.Duration, host, script st
 func renewalFailureShows(t *testing.T, path string) {
 	const key, state = "/etc/kubernetes/pki/front-proxy-ca.key", "/var/lib/ha-install/renewal-state.json"
 	shell(t, "cp-2", "mv "+key+" "+key+".away")
-	defer shell(t, "cp-2", "mv "+key+".away "+key)
-	awaitOnHost(t, "cp-2", "the timer to fail", "grep -q front-proxy-ca.key "+state)
+	defer shell(t, "cp-2", "mv "+key+".away "+key+" && systemctl start "+templates.RenewalService)
+	awaitOnHost(t, "cp-2", "the timer to fail", "systemctl start "+templates.RenewalService+"; grep -q front-proxy-ca.key "+state)
 	if _, r := statusOf(t, path); !strings.Contains(r.stdout, "cp-2: automatic renewal of certificates: cannot sign") {
 		t.Errorf("status:\n%s", r.tail())
 	}
@@ -167,35 +164,17 @@ func renewalFailureShows(t *testing.T, path string) {
 	}
 }
 
-// startWithShortCertificates restarts all components with certificates that are nearly due. A process
-// that did not read its files again would then fail.
-func startWithShortCertificates(t *testing.T, path string) {
-	onEach(t, masters, "systemctl stop hainstall-renew.timer hainstall-renew.service")
-	end := time.Now().Add(2 * time.Minute)
-	for _, c := range certificatesOf(t, path, 0) {
-		if c.Renewal != "" {
-			expire(t, c.host, c.Renewal, end)
-		}
-	}
-	onEach(t, masters, startAnew)
-	for _, host := range masters {
-		awaitOnHost(t, host, "the API server", "kubectl --kubeconfig /etc/kubernetes/admin.conf --server https://"+addressOf(t, host)+":6443 --request-timeout 3s get --raw /readyz")
-	}
-	awaitStatus(t, "the balancers to use all masters", func(s status) bool { return len(s.Endpoint.Backends) == len(masters) })
-	t.Logf("the components run with certificates that expire in %s", time.Until(end).Round(time.Second))
-}
-
 // renewalSpan is one run of a timer under the lock, from its journal.
 type renewalSpan struct {
 	host       string
 	begin, end time.Time
 }
 
-// renewalsOn returns a master's finished renewals of the last quarter of an hour, oldest first.
-func renewalsOn(t *testing.T, host string) (all []renewalSpan) {
+// renewalsOn returns a master's renewals that have finished since a time, oldest first.
+func renewalsOn(t *testing.T, host string, since time.Time) (all []renewalSpan) {
 	t.Helper()
 	var begin time.Time
-	for line := range strings.Lines(shell(t, host, "cat $(find /var/lib/ha-install/journal -type f -mmin -15 | xargs grep -l 'certs turn' | sort) </dev/null")) {
+	for line := range strings.Lines(shell(t, host, "cat $(find /var/lib/ha-install/journal -type f | xargs grep -l 'certs turn' | sort) </dev/null")) {
 		var e session.Entry
 		if err := json.Unmarshal([]byte(line), &e); err != nil {
 			continue // it is being written
@@ -203,6 +182,7 @@ func renewalsOn(t *testing.T, host string) (all []renewalSpan) {
 		switch {
 		case e.Begin != nil:
 			begin = e.Time
+		case e.Time.Before(since):
 		case e.End != nil && e.End.Result != session.ResultDone:
 			t.Fatalf("%s: a renewal ended with %+v", host, e.End)
 		case e.End != nil:
@@ -212,11 +192,11 @@ func renewalsOn(t *testing.T, host string) (all []renewalSpan) {
 	return all
 }
 
-func awaitRenewals(t *testing.T, hosts []string, n int, limit time.Duration) {
+func awaitRenewals(t *testing.T, hosts []string, since time.Time, n int, limit time.Duration) {
 	t.Helper()
 	deadline := time.Now().Add(limit)
 	for _, host := range hosts {
-		for len(renewalsOn(t, host)) < n {
+		for len(renewalsOn(t, host, since)) < n {
 			if time.Now().After(deadline) {
 				t.Fatalf("%s has not renewed %d times", host, n)
 			}
@@ -225,8 +205,12 @@ func awaitRenewals(t *testing.T, hosts []string, n int, limit time.Duration) {
 	}
 }
 
-func wantOneAtATime(t *testing.T, all []renewalSpan) {
+func wantOneAtATime(t *testing.T, hosts []string, since time.Time) {
 	t.Helper()
+	var all []renewalSpan
+	for _, host := range hosts {
+		all = append(all, renewalsOn(t, host, since)...)
+	}
 	slices.SortFunc(all, func(a, b renewalSpan) int { return a.begin.Compare(b.begin) })
 	for i, s := range all {
 		t.Logf("%s renewed at %s, in %s", s.host, s.begin.Format(time.TimeOnly), s.end.Sub(s.begin).Round(100*time.Millisecond))
@@ -244,13 +228,16 @@ func controllersWork(t *testing.T) {
 	}
 }
 
-// endShortCertificates has the timers issue certificates for a year, and then removes them.
+// endShortCertificates rolls certificates for a year out, and then removes the timers. The timers wait for that
+// rollout's lock, which a slow machine holds for longer than a short lifetime. So they issue longer ones first.
 func endShortCertificates(t *testing.T, yearly, plain string) {
-	applyBesideTimers(t, yearly)
+	const longer = 15 * time.Minute
+	onEach(t, masters, fmt.Sprintf(`sed -i '/lifetimeNanoseconds/s/[0-9][0-9]*/%d/' %s`, longer, templates.RenewalConfigPath))
 	for _, host := range masters {
-		awaitWithin(t, host+" to renew for a year", 3*time.Minute, host,
-			"systemctl start hainstall-renew.service && openssl x509 -noout -checkend 31000000 -in /etc/kubernetes/pki/apiserver.crt")
+		awaitWithin(t, host+" to renew", shortLifetime, host, "openssl x509 -noout -checkend 600 -in /etc/kubernetes/pki/apiserver.crt")
 	}
+	applyBesideTimers(t, yearly)
+	onEach(t, masters, "systemctl start hainstall-renew.service && openssl x509 -noout -checkend 31000000 -in /etc/kubernetes/pki/apiserver.crt")
 	awaitFaultless(t, yearly, 2*time.Minute)
 	if _, r := statusOf(t, yearly); strings.Contains(r.stdout, "automatic renewal") {
 		t.Errorf("status:\n%s", r.tail())

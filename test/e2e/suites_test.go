@@ -201,7 +201,6 @@ func suites() map[string][]part {
 		"walks": {{"random walks", randomWalks}},
 		"keys": {
 			fresh,
-			{"three lifetimes with nobody present", threeLifetimesAlone},
 			{"certificates renew themselves", renewingThemselves},
 			{"a new key for Secrets", rotateEncryptionKey},
 			{"a new key for service accounts", rotateServiceAccountKey},

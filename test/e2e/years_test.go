@@ -101,13 +101,7 @@ func (l *ledger) survivesTheTimers(t *testing.T, all tenants) {
 		return all.inventory(t, lab.DefaultVersion)
 	}
 	l.survives(t, "apply with autoRenew", "apply", "--yes", renewing(shortLifetime.String()))
-	onEach(t, masters, "systemctl stop hainstall-renew.timer hainstall-renew.service")
-	for _, host := range masters {
-		const file = "/etc/kubernetes/pki/apiserver.crt"
-		put(t, host, file, resignedFor(t, host, "ca", []byte(shell(t, host, "cat "+file)), time.Now().Add(100*time.Second), nil))
-	}
-	onEach(t, masters, "systemctl start hainstall-renew.timer")
-	awaitRenewals(t, masters, 1, 2*time.Minute)
+	awaitRenewals(t, masters, time.Now(), 1, shortLifetime)
 	l.check(t, "a renewal of three masters by their timers")
 	wantBothInstances(t, "after the renewal")
 	endShortCertificates(t, renewing(""), plain)
